@@ -46,6 +46,7 @@ import { findPathOwners, storePathOwners, type PathOwners } from '../migration/h
 import { reopenedPaths } from '../platform/criu/images';
 import { dumpOwnerReason, runDump } from '../migration/source/dump';
 import { assertWrittenBack } from '../migration/source/failed-writebacks';
+import { withWatchedPaths } from '../migration/source/watched-paths';
 import { superviseDump } from '../migration/source/supervise-dump';
 import type { SourceOutcome } from '../migration/source/source-outcome';
 import {
@@ -184,7 +185,7 @@ export class CheckpointWriter {
       .find((treeProcess) => !hasCapability(capabilities.sets(treeProcess).permitted, 'CHECKPOINTABLE'));
     if (deniedProcess !== undefined)
       return refuse('not-checkpointable', { label, deniedPid: deniedProcess.pid }).error;
-    const criuObstacle = ptraceRefusalReason(false) ?? (await agent.criuHealth.check()).obstacle;
+    const criuObstacle = ptraceRefusalReason(root.uid !== 0) ?? (await agent.criuHealth.check()).obstacle;
     if (criuObstacle !== undefined)
       return {
         ...withContext(`${agent.peers.self.name} cannot checkpoint ${label}`, criuObstacle),
@@ -435,14 +436,12 @@ export class CheckpointWriter {
     const processes = await describeFrozenProcesses(agent, facts, []);
     frozenTrees.update(tree, { processes, channels: facts.channels });
     await agent.failpoints.trigger('source-frozen');
-    const criu = this.warmWorkers.take(root);
+    const criu = this.warmWorkers.take(root, toOwner(facts.user), tree.freezeCgroup);
     tree.criu = criu;
     tree.waits = { threads, atMs: performance.now() };
     const dumpFacts = {
-      owner: toOwner(facts.user),
       imageUser: withHomeIds(agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
-      readableGhosts: facts.readableGhosts,
       waits: threads,
       isLazy: false,
       areSameFiles: false,
@@ -453,7 +452,9 @@ export class CheckpointWriter {
       serviceSocketInodes: new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode)),
     };
     await copied;
-    const dumping = runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer);
+    const dumping = withWatchedPaths(agent, root, facts, () =>
+      runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer),
+    );
     const refusal = await superviseDump(agent, tree, criu, dumping);
     if (refusal !== undefined) return { ok: false, error: refusal };
     await assertWrittenBack(agent, root, facts);

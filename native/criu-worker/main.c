@@ -10,15 +10,17 @@
  * --outsider creates the process for the check for Landlock (lib/outsider.h), and passes its PID to CRIU as
  * KRG_OUTSIDER. CAPABILITIES is a hexadecimal mask.
  *
- * With --freezer, which a user's CRIU requires, CRIU is confined: its working directory is a scratch
+ * A user's CRIU, and any CRIU with --freezer, is confined: its working directory is a scratch
  * directory (scratch.h), and a message with the path of the image directory precedes the request. This
  * program copies the images there before it forwards the response, and then kills CRIU and all of CRIU's
- * descendants. A confined CRIU gets a copy of the file that KRG_SKIP names, as of the first message.
+ * descendants. A confined CRIU gets a copy of the files that KRG_SKIP names, as of the first message. Outside
+ * a sandbox, the memory images bypass the scratch directory (page-images.h).
  *
  * End of input before a request kills CRIU. End of input after a request does not, because CRIU must not be
  * killed while its parasite code is inside the dumped process. A request of length 0 kills CRIU at any time.
  * Exits with CRIU's exit status, or 128 plus the signal number.
  */
+#include "criu-worker/page-images.h"
 #include "criu-worker/scratch.h"
 #include "lib/criu-worker.h"
 #include "lib/detached-mounts.h"
@@ -26,6 +28,7 @@
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
 #include "lib/outsider.h"
+#include "lib/page-stream.h"
 #include "lib/privileges.h"
 #include "lib/syscall-filter.h"
 #include "lib/text-files.h"
@@ -46,7 +49,7 @@
 #include <unistd.h>
 
 enum { EXIT_NOT_FOUND = 127, EXIT_BY_SIGNAL = 128, INPUT = 0, OUTPUT = 1 };
-enum { WAIT_INPUT, WAIT_SOCKET, WAIT_EXIT, WAIT_COUNT };
+enum { WAIT_INPUT, WAIT_SOCKET, WAIT_EXIT, WAIT_PAGES, WAIT_PAGE_REQUEST, WAIT_COUNT };
 enum { FREEZER = 3000 }; /* must match SANDBOX_FREEZER_PATH in agent/platform/criu/worker.ts */
 /* Ends a confined CRIU if the agent, which has a shorter timeout, has died during the request. */
 enum { CONFINED_TIMEOUT_MS = 600000 };
@@ -57,8 +60,8 @@ struct worker {
     int pidfd, socket;
     bool request_sent;
     int scratch, destination; /* for a confined CRIU; otherwise -1 */
-    int skip_list;            /* SKIP_LIST, if `skip_source` is set */
-    const char *skip_source;  /* the original value of KRG_SKIP for a confined CRIU; otherwise NULL */
+    struct page_images pages;
+    const char *skip_source; /* the original value of KRG_SKIP for a confined CRIU; otherwise NULL */
 };
 
 /*
@@ -121,8 +124,8 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
     }
     if (argv[optind] == NULL) die(EXIT_USAGE, "missing command after --");
     if (!has_criu_owner(criu)) die(EXIT_USAGE, "missing --user");
-    if (!*is_confined && (!criu->is_root || criu->sandbox_holder != NULL))
-        die(EXIT_USAGE, "missing --freezer");
+    if (!*is_confined && criu->sandbox_holder != NULL) die(EXIT_USAGE, "missing --freezer");
+    *is_confined |= !criu->is_root;
     return argv + optind;
 }
 
@@ -137,10 +140,12 @@ static void confine(struct worker *worker, struct criu_context *criu) {
     snprintf(path, sizeof path, "/proc/self/fd/%d", worker->scratch);
     criu->images_dir = path;
     worker->skip_source = getenv("KRG_SKIP");
-    if (worker->skip_source == NULL) return;
-    worker->skip_list = create_skip_list(worker->scratch, owner.uid, owner.gid);
-    if (worker->skip_list < 0) die(EXIT_REFUSED, "%s", failure());
-    putenv((char *)"KRG_SKIP=" SKIP_LIST);
+    if (worker->skip_source != NULL) putenv((char *)"KRG_SKIP=" SKIP_LIST);
+    /* A tree in a sandbox can control its CRIU, and must not make root write more than the tree has
+     * allocated. */
+    if (criu->sandbox_holder != NULL) return;
+    if (!open_page_stream(&worker->pages)) die(EXIT_REFUSED, "cannot create the pipe for the memory: %m");
+    putenv((char *)"KRG_PAGE_STREAM=1");
 }
 
 /*
@@ -162,6 +167,8 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
     if (worker->pid == 0) {
         close_at_exec_from(3);
         fcntl(FREEZER, F_SETFD, 0); /* keep the --freezer descriptor, if any, across exec */
+        fcntl(PAGE_STREAM_PIPE, F_SETFD, 0);
+        fcntl(PAGE_STREAM_SOCKET, F_SETFD, 0);
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), INPUT);
         dup2(2, OUTPUT); /* keep CRIU's own output out of the response stream */
         join_new_keyring();
@@ -174,15 +181,24 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
     }
     close(child_end);
     close(own_pidfd);
+    close(PAGE_STREAM_PIPE);
+    close(PAGE_STREAM_SOCKET);
     worker->pidfd = pidfd_open(worker->pid);
 }
 
 /* Call after CRIU has started, which must not inherit the filter. The scratch directory belongs to the user.
  */
 static void drop_privileges(const struct worker *worker) {
-    static const struct syscall_rule RULES[] = {ALLOW(recvfrom), ALLOW(sendto),  ALLOW_IF(kill, 1, SIGKILL),
-                                                ALLOW(wait4),    ALLOW(openat),  ALLOW(getdents64),
-                                                ALLOW(fstatfs),  ALLOW(sendfile)};
+    static const struct syscall_rule RULES[] = {ALLOW(recvfrom),
+                                                ALLOW(sendto),
+                                                ALLOW_IF(kill, 1, SIGKILL),
+                                                ALLOW(wait4),
+                                                ALLOW(openat),
+                                                ALLOW(getdents64),
+                                                ALLOW(fstatfs),
+                                                ALLOW(sendfile),
+                                                ALLOW(splice),
+                                                ALLOW_IF(fchmod, 1, 0444)};
     if ((keep_capabilities(worker->scratch < 0 ? 0 : 1 << CAP_KILL | 1 << CAP_DAC_OVERRIDE) ||
          fail("cannot drop capabilities: %m")) &&
         ALLOW_ONLY_SYSCALLS(RULES))
@@ -198,7 +214,7 @@ static bool forward_request(struct worker *worker) {
     if (request != NULL && size > 0 && worker->scratch >= 0 && worker->destination < 0) {
         worker->destination = open(request, O_PATH | O_DIRECTORY | O_CLOEXEC);
         if (worker->destination < 0 ||
-            (worker->skip_source != NULL && !fill_skip_list(worker->skip_list, worker->skip_source)))
+            (worker->skip_source != NULL && !copy_inputs(worker->scratch, worker->skip_source)))
             kill(worker->pid, SIGKILL);
     } else if (request != NULL && size > 0) {
         worker->request_sent = true;
@@ -214,6 +230,8 @@ static bool forward_request(struct worker *worker) {
 static bool collect_output(struct worker *worker) {
     if (!worker->request_sent || worker->destination < 0) return false;
     bool ok = copy_images(worker->scratch, worker->destination);
+    if (worker->pages.error != 0)
+        ok = fail("cannot write the memory images: %s", strerror(worker->pages.error));
     if (!ok) write_dump_error(worker->destination, failure());
     close(worker->destination);
     worker->destination = -1;
@@ -241,10 +259,15 @@ static void relay(struct worker *worker) {
                                          [WAIT_SOCKET] = {.fd = worker->socket, .events = POLLIN},
                                          [WAIT_EXIT] = {.fd = worker->pidfd, .events = POLLIN}};
     while (pollfds[WAIT_SOCKET].fd >= 0) {
+        const struct page_images *pages = &worker->pages;
+        pollfds[WAIT_PAGES] = (struct pollfd){.fd = pages->file < 0 ? -1 : pages->pipe, .events = POLLIN};
+        pollfds[WAIT_PAGE_REQUEST] = (struct pollfd){.fd = pages->socket, .events = POLLIN};
         int ready = poll(pollfds, WAIT_COUNT,
                          worker->scratch >= 0 && worker->request_sent ? CONFINED_TIMEOUT_MS : -1);
         if (ready == 0) return;
         if (ready < 0) continue;
+        if (pollfds[WAIT_PAGES].revents != 0 || pollfds[WAIT_PAGE_REQUEST].revents != 0)
+            receive_page_images(&worker->pages, worker->destination);
         if (pollfds[WAIT_SOCKET].revents != 0 && !forward_response(worker)) pollfds[WAIT_SOCKET].fd = -1;
         else if (pollfds[WAIT_EXIT].revents != 0 && pollfds[WAIT_SOCKET].revents == 0)
             pollfds[WAIT_SOCKET].fd = -1;
@@ -273,7 +296,8 @@ static int kill_descendants(const struct worker *worker) {
 }
 
 int main(int argc, char **argv) {
-    struct worker worker = {.scratch = -1, .destination = -1};
+    struct worker worker = {
+        .scratch = -1, .destination = -1, .pages = {.pipe = -1, .socket = -1, .file = -1}};
     struct criu_context criu = {.user = NULL};
     bool is_confined = false;
     int status = 0;

@@ -7,6 +7,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
@@ -15,11 +16,7 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
-/*
- * A dump has one image per thread, a few per process, and one per deleted file. MAX_NAME_LENGTH must stay
- * below MAX_NAME_BYTES of krg-pages, which sends the images.
- */
-enum { MAX_FILES = 1 << 17, MAX_NAME_LENGTH = 48 };
+enum { MAX_NAME_LENGTH = 48 }; /* below MAX_NAME_BYTES of krg-pages, which sends the images */
 
 /* Root's CRIU caches its kernel probe results in /run. An unprivileged CRIU cannot probe the kernel. */
 static const char KERNEL_CACHE[] = "criu.kdat", KERNEL_CACHE_PATH[] = "/run/criu.kdat";
@@ -55,26 +52,45 @@ int create_scratch(uid_t uid, gid_t gid) {
     return ok ? scratch : -1;
 }
 
-int create_skip_list(int scratch, uid_t uid, gid_t gid) {
-    int list = openat(scratch, SKIP_LIST, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (list >= 0 && fchown(list, uid, gid) == 0) return list;
-    fail("cannot create the list of skipped memory: %m");
-    if (list >= 0) close(list);
-    return -1;
+/* Returns the rest of `name` after `stem`, if the rest is empty or starts with a dot. Otherwise returns NULL.
+ */
+static const char *suffix_after(const char *stem, const char *name) {
+    const size_t length = strlen(stem);
+    return strncmp(name, stem, length) == 0 && (name[length] == '\0' || name[length] == '.') ? name + length
+                                                                                             : NULL;
 }
 
-bool fill_skip_list(int list, const char *path) {
-    int from = open(path, O_RDONLY | O_CLOEXEC);
-    if (from < 0) return errno == ENOENT;
-    ssize_t count;
-    while ((count = sendfile(list, from, NULL, INT32_MAX)) > 0) continue;
+static bool copy_input(int directory, const char *name, int scratch, const char *suffix) {
+    struct stat status;
+    char copy[sizeof SKIP_LIST + NAME_MAX];
+    const int from = openat(directory, name, O_RDONLY | O_CLOEXEC);
+    if (from < 0) return false;
+    snprintf(copy, sizeof copy, SKIP_LIST "%s", suffix);
+    const int to = fstat(from, &status) == 0 ? copy_to_new_file(from, status.st_size, scratch, copy) : -1;
+    const bool ok = to >= 0 && fchmod(to, 0444) == 0;
     close(from);
-    return count == 0;
+    if (to >= 0) close(to);
+    return ok;
+}
+
+bool copy_inputs(int scratch, const char *path) {
+    char parent[PATH_MAX];
+    const char *stem = basename(path);
+    snprintf(parent, sizeof parent, "%.*s", (int)(stem - path), path);
+    DIR *directory = opendir(parent);
+    if (directory == NULL) return false;
+    bool ok = true;
+    for (const struct dirent *entry; ok && (entry = readdir(directory)) != NULL;) {
+        const char *suffix = suffix_after(stem, entry->d_name);
+        if (suffix != NULL) ok = copy_input(dirfd(directory), entry->d_name, scratch, suffix);
+    }
+    closedir(directory);
+    return ok;
 }
 
 static bool is_own_entry(const char *name) {
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, KERNEL_CACHE) == 0 ||
-           strcmp(name, SKIP_LIST) == 0;
+           suffix_after(SKIP_LIST, name) != NULL;
 }
 
 /* The allowlist of names. No file that krg itself keeps next to the images has such a name. */
@@ -114,7 +130,7 @@ bool copy_images(int scratch, int destination) {
     bool ok = true;
     for (const struct dirent *entry; ok && (entry = readdir(directory)) != NULL;) {
         const char *name = entry->d_name;
-        if (++count > MAX_FILES) ok = fail("the dump has more than %d files", MAX_FILES);
+        if (++count > MAX_IMAGE_FILES) ok = fail("the dump has more than %d files", MAX_IMAGE_FILES);
         else if (!is_own_entry(name)) ok = copy_image(fd, destination, name, &budget_bytes);
     }
     closedir(directory);

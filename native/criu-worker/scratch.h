@@ -13,17 +13,20 @@
  */
 int create_scratch(uid_t uid, gid_t gid);
 
+/* A dump has one image per thread, a few per process, and one per deleted file. */
+enum { MAX_IMAGE_FILES = 1 << 17 };
+
 /*
  * The name of the file in the scratch directory that lists the memory which krg-skip.so hides from the dump.
  * A confined CRIU cannot reach the agent's own list.
  */
 #define SKIP_LIST "skip-list"
 
-/* Creates an empty SKIP_LIST before CRIU starts. Returns a descriptor for writing, or -1 after fail(). */
-int create_skip_list(int scratch, uid_t uid, gid_t gid);
-
-/* Copies the agent's list at `path` to the descriptor `list`. A missing file counts as an empty list. */
-bool fill_skip_list(int list, const char *path);
+/*
+ * Copies the input files of krg-skip.so that exist: the list at the absolute `path` as SKIP_LIST, and each
+ * `path`.SUFFIX as SKIP_LIST.SUFFIX. Returns false on failure.
+ */
+bool copy_inputs(int scratch, const char *path);
 
 /*
  * Copies CRIU's images and log into new files in the directory `destination`. Fails if the scratch directory

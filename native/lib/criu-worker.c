@@ -43,7 +43,7 @@ static int withhold_socket(int fd) {
 }
 
 /*
- * Keeps root's CRIU from loading plugins. The CUDA plugin, for example, thaws a tree that krg has checked.
+ * Keeps CRIU from loading plugins. The CUDA plugin, for example, thaws a tree that krg has checked.
  * The directory exists in every mount namespace, and the kernel permits only numbers as names there.
  */
 static bool disable_plugins(void) {
@@ -53,7 +53,7 @@ static bool disable_plugins(void) {
 void swrk_exec(char *const *command, int fd) {
     char number[12];
     size_t count = 0;
-    if (geteuid() == 0 && !disable_plugins()) return;
+    if (!disable_plugins()) return;
     if (getenv("KRG_SANDBOX") != NULL && (fd = withhold_socket(fd)) < 0) return;
     while (command[count] != NULL) count++;
     char **arguments = calloc(count + 3, sizeof *arguments);

@@ -1,7 +1,7 @@
 /*
  * Part of krg-skip.so, which is preloaded into `criu dump`. Handles files that CRIU could not otherwise
- * locate: POSIX semaphores, renamed and watched files on homefs, files mapped from nested overlay mounts, and
- * the files of Unix sockets.
+ * locate: POSIX semaphores, renamed and watched files on homefs, files mapped from nested overlay mounts, the
+ * files of Unix sockets, and files below a directory that the user may not search.
  */
 #include "lib/homefs-path.h"
 #include "preload/no-libc.h"
@@ -20,7 +20,7 @@
 
 __attribute__((visibility("default"))) ssize_t readlink(const char *path, char *link, size_t size);
 
-static const char SHM_DIR[] = "/dev/shm/", DELETED[] = " (deleted)";
+static const char SHM_DIR[] = "/dev/shm/", DELETED[] = " (deleted)", FD_DIR[] = "/proc/self/fd/";
 enum {
     SHM_DIR_BYTES = sizeof SHM_DIR - 1,
     DELETED_BYTES = sizeof DELETED - 1,
@@ -79,7 +79,6 @@ static bool leads_to(const char *path, const struct stat *file) {
  * of `link` with the current path. Returns the length of `link`.
  */
 static ssize_t follow_rename(const char *path, char *link, ssize_t length, size_t size) {
-    static const char FD_DIR[] = "/proc/self/fd/";
     char current[MAX_PATH];
     struct stat file;
     if (length <= 0 || (size_t)length >= size || link[0] != '/' || !is_in_sandbox() ||
@@ -112,12 +111,45 @@ long open_homefs_handle(int mount, const void *handle) {
     return preload_syscall(SYS_open, (long)path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0, 0);
 }
 
+static int examined_fd = -1; /* the last descriptor whose path CRIU has read */
+
+static void note_examined_descriptor(const char *path) {
+    if (!bytes_equal(path, FD_DIR, sizeof FD_DIR - 1)) return;
+    examined_fd = 0;
+    for (path += sizeof FD_DIR - 1; *path >= '0' && *path <= '9'; path++)
+        examined_fd = examined_fd * 10 + (*path - '0');
+}
+
+/* Whether `path`, which CRIU writes as "./PATH", is the kernel's name of `examined_fd`, and is not deleted.
+ */
+static bool names_examined_file(const char *path) {
+    char name[PRELOAD_PATH_BYTES], link[MAX_PATH];
+    if (examined_fd < 0 || path[0] != '.') return false;
+    const long length =
+        preload_syscall(SYS_readlink, (long)preload_fd_path(name, examined_fd), (long)link, sizeof link, 0);
+    return length > 0 && bytes_equal(path + 1, link, (size_t)length) && path[1 + length] == '\0' &&
+           !(length > DELETED_BYTES && bytes_equal(link + length - DELETED_BYTES, DELETED, DELETED_BYTES));
+}
+
+/*
+ * CRIU verifies that the path of each open file leads to that file. A user's CRIU cannot do so for a file
+ * that root has opened below a private directory. Root verifies such a path when it reopens the file.
+ */
+__attribute__((visibility("default"))) int fstatat64(int directory, const char *path, struct stat64 *status,
+                                                     int flags) {
+    long result = preload_syscall(SYS_newfstatat, directory, (long)path, (long)status, flags);
+    if (result == -EACCES && !is_in_sandbox() && names_examined_file(path))
+        result = preload_syscall(SYS_fstat, examined_fd, (long)status, 0, 0);
+    return (int)preload_set_errno(result);
+}
+
 /*
  * Returns the current name of a renamed file to CRIU. sem_open(3), for example, creates a semaphore under a
  * temporary name, and the kernel keeps reporting that name as deleted.
  */
 ssize_t readlink(const char *path, char *link, size_t size) {
     struct stat file;
+    note_examined_descriptor(path);
     ssize_t length = preload_set_errno(preload_syscall(SYS_readlink, (long)path, (long)link, (long)size, 0));
     bool is_renamed = length > SHM_DIR_BYTES + DELETED_BYTES && bytes_equal(link, SHM_DIR, SHM_DIR_BYTES) &&
                       bytes_equal(link + length - DELETED_BYTES, DELETED, DELETED_BYTES) &&

@@ -181,6 +181,8 @@ long syscall(long number, ...) {
     /* The kernel may know a stale name of a file on homefs, so ask the file server first, even as root. */
     long result = number == SYS_open_by_handle_at ? open_homefs_handle((int)a[0], (const void *)a[1]) : -1;
     if (result < 0) result = preload_syscall6(number, a);
+    if (result == -EPERM && number == SYS_open_by_handle_at)
+        result = open_listed_handle((int)a[0], (const void *)a[1]);
     if (result == -EPERM && number == SYS_prlimit64 && a[2] == 0)
         result = read_proc_limits(a[0], a[1], (struct limits *)a[3]);
     return preload_set_errno(result);

@@ -37,3 +37,12 @@ long open_socket_file(int fd);
  * `mount` is a descriptor on the file's mount. Returns an O_PATH descriptor or -errno.
  */
 long open_homefs_handle(int mount, const void *handle);
+
+/* Like open_homefs_handle(), for a file of this node whose path the agent has listed. */
+long open_listed_handle(int mount, const void *handle);
+
+/* Returns N if open(2) with `flags` would create the image pages-N.img, and that is streamed. Otherwise 0. */
+uint32_t streamed_image_number(const char *name, int flags);
+
+/* Returns a descriptor to which CRIU can write the image `number` (lib/page-stream.h), or -errno. */
+long open_streamed_image(uint32_t number);

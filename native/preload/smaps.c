@@ -86,12 +86,26 @@ static long open_mapped_path(int dir_fd, const char *name) {
     return -1;
 }
 
+/*
+ * CRIU reopens a regular file that still has a name only to read its build ID. For a file that the user may
+ * not read, returns a descriptor in which CRIU finds no ID. Returns -EACCES for any other file.
+ */
+static long open_without_build_id(int dir_fd, const char *name) {
+    struct stat file;
+    return preload_syscall(SYS_newfstatat, dir_fd, (long)name, (long)&file, 0) == 0 &&
+                   S_ISREG(file.st_mode) && file.st_nlink > 0
+               ? preload_syscall(SYS_open, (long)"/dev/zero", O_RDONLY, 0, 0)
+               : -EACCES;
+}
+
 int openat64(int dir_fd, const char *path, int flags, ...) {
     char copy[MAX_PATH];
     va_list arguments;
     va_start(arguments, flags);
     long mode = (flags & (O_CREAT | O_TMPFILE)) != 0 ? va_arg(arguments, int) : 0;
     va_end(arguments);
+    const uint32_t image = streamed_image_number(path, flags);
+    if (image != 0) return (int)preload_set_errno(open_streamed_image(image));
     long fd = is_smaps(path) && smaps_copy_path(dir_fd, copy)
                   ? preload_syscall(SYS_open, (long)copy, O_RDONLY | O_CLOEXEC, 0, 0)
                   : -1;
@@ -100,5 +114,7 @@ int openat64(int dir_fd, const char *path, int flags, ...) {
     if (fd < 0) fd = preload_syscall(SYS_openat, dir_fd, (long)path, flags, mode);
     if (fd == -EACCES && (is_map_files_name(path) || is_descriptor_name(path)))
         fd = reopen_own_file(preload_syscall(SYS_openat, dir_fd, (long)path, O_PATH | O_CLOEXEC, 0), flags);
+    if (fd == -EACCES && flags == O_RDONLY && is_descriptor_name(path))
+        fd = open_without_build_id(dir_fd, path);
     return (int)preload_set_errno(fd >= 0 && is_map_files_name(path) ? reopen_on_visible_mount((int)fd) : fd);
 }

@@ -1,7 +1,7 @@
 /*
  * The `watches` query of krg-user-files, which finds the paths of the files that an inotify instance watches.
- * The kernel shows only a file handle for each watch. CRIU converts the handle to a path during the dump, and
- * this query does the same before the freeze.
+ * The kernel shows only a file handle for each watch. The preflight checks the paths, and a user's CRIU
+ * needs them for the dump.
  */
 #include "lib/clock.h"
 #include "lib/homefs-path.h"
@@ -136,11 +136,11 @@ static void print_watches(const WatchesQuery *query) {
         (query->homefs_user != NULL && !become_user(query->homefs_user)))
         return;
     const long long deadline_ms = now_ms() + MAX_DURATION_MS;
-    for (int count = 0; count < MAX_WATCHES && fgets(line, sizeof line, info) != NULL; count++) {
+    for (int count = 0; fgets(line, sizeof line, info) != NULL; count++) {
         line[strcspn(line, "\n")] = '\0';
         if (!parse_watch(line, &watch)) continue;
         print_watch(query, root, &watch);
-        if (now_ms() > deadline_ms) break;
+        if (!query->is_exhaustive && (count >= MAX_WATCHES || now_ms() > deadline_ms)) break;
     }
     fclose(info);
 }

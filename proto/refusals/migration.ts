@@ -313,7 +313,7 @@ export const MIGRATION_REFUSALS = {
   'ptrace-root-only': {
     kind: 'cannot-move',
     message: ({ scope }: { scope: number }) =>
-      `kernel.yama.ptrace_scope is ${scope}, so only root's programs can be restored`,
+      `kernel.yama.ptrace_scope is ${scope}, so only root's programs can be dumped and restored`,
     summary: 'Yama allows only root to trace.',
     remedy: 'Set kernel.yama.ptrace_scope to 1 or 0.',
   },

@@ -729,9 +729,9 @@ export const PROCESS_STATE_REFUSALS = {
   'non-dumpable': {
     kind: 'cannot-move',
     message: ({ pid, comm }: { pid: number; comm: string }) =>
-      `process ${pid} (${comm}) has made itself non-dumpable, and such a process cannot leave a remote node again`,
+      `process ${pid} (${comm}) has made itself non-dumpable, so CRIU may not read its memory`,
     summary: 'The process has called `prctl(PR_SET_DUMPABLE, 0)`, as `ssh-agent` does.',
-    remedy: 'Let the program finish. At home, `migrate --force` sends the program away for good.',
+    remedy: 'Let the program finish, or start it on the other node with `krgrun --node`.',
   },
   'extra-linux-capabilities': {
     kind: 'cannot-move',

@@ -57,6 +57,7 @@ function read(name: string): string {
 
 function startWorker(name: string, script: string): CriuWorker {
   return new CriuWorker({
+    owner: { kind: 'root' },
     nativeDirectory,
     commandPrefix: [],
     command: [writeFakeCriu(name, script)],

@@ -12,7 +12,6 @@ import { ProcessListing } from '../../agent/api/processes/listing';
 import { ViewSource } from '../../agent/api/procfs/node-view';
 import { cacheLinks, DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
-import { anyFileDeniedToRoot } from '../../agent/migration/preflight/restricted-files';
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
 import { readMaps } from '../../agent/migration/preflight/tree-facts';
 import { killUnreachablePages } from '../../agent/migration/recovery/leftovers';
@@ -298,17 +297,6 @@ file = os.open('file', os.O_RDONLY | os.O_CREAT)`;
       balancer: { featuresOf: () => ['fpu'] }, // parsed mappings would cause a warning about the CPU
     }) as unknown as SchedulerRequests;
     expect(await requests['describeCpuMismatch'](tree[0] as NodeProcess)).toEqual([]);
-  });
-
-  test('the check for files that root cannot open looks up a limited number of files at a time', async () => {
-    const sizes: number[] = [];
-    const follow = (names: readonly string[]): Promise<never[]> => {
-      sizes.push(names.length);
-      return Promise.resolve(names.map(() => ({}) as never));
-    };
-    expect(await anyFileDeniedToRoot({ follow }, entriesOf(await start(DESCRIPTORS), 0, 11))).toBe(false);
-    expect(Math.max(...sizes)).toBeLessThan(2048);
-    expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(11 * 900);
   });
 
   test.each([

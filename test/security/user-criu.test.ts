@@ -69,8 +69,8 @@ function restoreCriu(): void {
 
 const notesOn = (node: string): string => readFileSync(pathOn(node, NOTES), 'latin1');
 
-async function startShell(): Promise<{ run: TestProcess; pid: number }> {
-  const run = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', SHELL], { cwd: '/' });
+async function startShell(prefix = setprivFor(ATTACKER)): Promise<{ run: TestProcess; pid: number }> {
+  const run = lab.spawn('n1', [...prefix, 'bash', '-c', SHELL], { cwd: '/' });
   return { run, pid: Number((await run.waitForOutput(/^(\d+) started$/m))[1]) };
 }
 
@@ -207,7 +207,7 @@ test('gives no request to a CRIU that still has the capabilities for entering th
 });
 
 // CRIU's CUDA plugin thaws the tree after krg's checks. /tmp/plugins stands for CRIU's default directory.
-test("root's CRIU loads no plugin", async () => {
+test('CRIU loads no plugin', async () => {
   const script = `#!/bin/sh\nexport CRIU_LIBS_DIR=\${CRIU_LIBS_DIR:-/tmp/plugins}\nexec ${criu} "$@"\n`;
   await lab.output('n1', ['sh', '-c', 'mkdir -p /tmp/plugins; echo invalid >/tmp/plugins/plugin.so']);
   writeFileSync(pathOn('n1', '/tmp/plugin-criu'), script, { mode: 0o755 });
@@ -266,7 +266,7 @@ print(os.getpid(), flush=True); input()`;
     expect(await migratePython([...setprivFor(ATTACKER), 'env', copyPython(mode)], drop)).toMatch(expected);
   });
 
-  test('sends a non-dumpable program away only by force, and then refuses its return before the freeze', async () => {
+  test('neither checkpoints a non-dumpable program nor migrates it by force', async () => {
     const program =
       'import ctypes, os; ctypes.CDLL(None).prctl(4, 0, 0, 0, 0); print(os.getpid(), flush=True); input()';
     const run = lab.spawn('n1', [...setprivFor(ATTACKER), 'env', '/usr/bin/python3', '-c', program], {
@@ -274,11 +274,11 @@ print(os.getpid(), flush=True); input()`;
     });
     try {
       const [pid = ''] = await run.waitForOutput(/^\d+$/m);
-      expect(await migrationError(Number(pid), 'n2')).toMatch(refusalText('non-dumpable'));
-      await lab.output('n1', ['migrate', '--force', pid, 'n2']);
-      expect((await lab.exec('n1', ['migrate', '--force', pid, 'n1'])).stderr).toMatch(
-        refusalText('non-dumpable'),
-      );
+      for (const command of [
+        ['checkpoint', pid],
+        ['migrate', '--force', pid, 'n2'],
+      ])
+        expect((await lab.exec('n1', command)).stderr).toMatch(refusalText('non-dumpable'));
     } finally {
       run.kill();
     }
@@ -338,19 +338,59 @@ libc.prctl(4, 1, 0, 0, 0)`;
     run.kill();
   });
 
-  test('never dumps as root a tree whose freezer the user may still control', async () => {
-    const { run, pid } = await startGuest();
-    await migrateTo(lab, pid, 'n1');
-    // The state after a failed dump with the user's credentials.
+  test('never dumps as root a tree whose freezer a user may still control', async () => {
+    const { run, pid } = await startShell([]);
+    for (const node of ['n2', 'n1']) await migrateTo(lab, pid, node);
+    // The state after a dump of the tree with a user's credentials.
     const delegation = `const { Cgroups } = require('${join(__dirname, '../../dist/agent/platform/linux/cgroups')}');
       const cgroups = new Cgroups();
       const path = cgroups.path('guests/' + cgroups.childNames('guests').find((name) => name.startsWith('${pid}.')));
       Cgroups.delegateFreezer(path, ${ATTACKER}); Cgroups.reclaimFreezer(path);`;
     await lab.output('n1', [process.execPath, '-e', delegation]);
-    expect((await asUser(lab, 'n1', `checkpoint ${pid}`)).stderr).toMatch(refusalText('freezer-delegated'));
-    controlCriu('n1', 'dump', 'id -u >$NOTES');
-    await migrateTo(lab, pid, 'n2');
-    expect(notesOn('n1')).toBe(`${ATTACKER}\n`);
+    expect((await lab.exec('n1', ['checkpoint', String(pid)])).stderr).toMatch(
+      refusalText('freezer-delegated'),
+    );
+    run.kill();
+  });
+});
+
+// A process outside the tree can replace the descriptors and the memory through which CRIU talks to its parasite
+// code, and so make CRIU write to any file or address.
+describe('a dump outside a sandbox', () => {
+  test("has only the user's credentials, for a checkpoint, a first migration and a tree that has returned", async () => {
+    const { run, pid } = await startShell();
+    controlCriu('n1', 'dump', "echo $(id -u) $(sed -n 's/^CapPrm://p' /proc/self/status) >>$NOTES");
+    await lab.output('n1', ['checkpoint', String(pid)]);
+    for (const node of ['n2', 'n1', 'n2']) await migrateTo(lab, pid, node);
+    expect(notesOn('n1')).toMatch(new RegExp(`^(${ATTACKER} 0000010[08]00000000\n){3}$`));
+    run.kill();
+  });
+
+  test('holds no writable file outside its scratch directory, and keeps the memory out of that directory', async () => {
+    const { run, pid } = await startShell();
+    const listFiles =
+      'for fd in /proc/$$/fd/*; do [ -f $fd -a ! -O $fd ] && ls -l $fd; done | grep ^l.w >$NOTES';
+    controlCriu('n1', 'dump', `${listFiles}; prlimit --pid $$ --fsize=1000000`);
+    run.stdin.write('text=$(seq 500000)\n');
+    const expected = await outputOf(run, 'echo $text | cksum');
+    await lab.output('n1', ['checkpoint', String(pid)]);
+    await lab.output('n1', ['migrate', '--mode', 'copy', String(pid), 'n2']);
+    expect(await outputOf(run, 'echo $text | cksum')).toBe(expected);
+    expect(notesOn('n1')).toBe('');
+    run.kill();
+  });
+
+  test('finds the files of more inotify watches than the preflight examines', async () => {
+    const program = `import ctypes, os, tempfile
+libc = ctypes.CDLL(None)
+fd, directory = libc.inotify_init(), tempfile.mkdtemp()
+for name in range(4200):
+    open(f'{directory}/{name}', 'w').close()
+    assert libc.inotify_add_watch(fd, f'{directory}/{name}'.encode(), 2) > 0
+print(os.getpid(), flush=True); input()`;
+    const run = lab.spawn('n1', [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', program], { cwd: '/' });
+    const [pid = ''] = await run.waitForOutput(/^\d+$/m);
+    expect(await lab.exec('n1', ['checkpoint', pid])).toMatchObject({ code: 0, stderr: '' });
     run.kill();
   });
 });

@@ -24,11 +24,6 @@ export interface MigrationCandidate {
   readonly force?: boolean;
   /** Why the target cannot do post-copy, as reported by the target. Empty if post-copy is possible. */
   readonly noPostcopyReason: string;
-  /**
-   * Whether the tree has open files that its user can access but root cannot (the reverse of the glossary's
-   * restricted files). CRIU must then dump with the user's credentials, which rules out pre-copy.
-   */
-  readonly hasRestrictedFiles: boolean;
   /** Whether the images must contain all memory, because they become a checkpoint (departure-images.ts). */
   readonly isJobLeavingHome: boolean;
   /** Whether the tree is already frozen, because the node is short of memory. */
@@ -73,13 +68,12 @@ export function confirmMode(
 
 function whyNoPrecopy(
   agent: Dependencies,
-  { root, hasRestrictedFiles, isJobLeavingHome, isHeld }: MigrationCandidate,
+  { root, isJobLeavingHome, isHeld }: MigrationCandidate,
 ): string | undefined {
   if (isHeld === true) return 'the process is frozen, because its node is short of memory';
-  if (!agent.criuFeatures.canPrecopy)
+  if (!agent.criuFeatures.canPrecopy(root.uid === 0))
     return 'the kernel of the source node has no dirty page tracking (available in Linux 6.7 and later)';
   if (isJobLeavingHome) return DEPARTURE_REASON;
-  if (hasRestrictedFiles) return 'the process has open files that root cannot access';
   return sandboxOf(agent, root) === undefined ? undefined : 'pre-copy does not work inside a sandbox';
 }
 

@@ -60,8 +60,8 @@ export function readTreeUser(processes: readonly NodeProcess[]): TreeUser {
 }
 
 /**
- * Like `readTreeUser`, and also refuses a tree with memory that the kernel hides from the user, who can read
- * the images. A program that has merely made itself non-dumpable has nothing that its user could not get.
+ * Like `readTreeUser`, and also refuses a tree with memory that the kernel hides from the user. CRIU has
+ * only the user's credentials, and may not trace such a process.
  * Also refuses the state in the same status files that CRIU cannot dump: too many groups, or a pending SIGTRAP.
  */
 export async function readTreeCredentials(
@@ -91,23 +91,12 @@ export async function readTreeCredentials(
       readProcLink(outerPid, 'exe') !== undefined,
   );
   return hidden === undefined
-    ? found
+    ? { user, reason: nonDumpableReason(nonDumpable) }
     : { user, reason: refusal('setuid-program', { pid: hidden.pid, comm: hidden.stat.comm }) };
 }
 
-/**
- * Returns a refusal if a process is non-dumpable. In a sandbox, CRIU has only the user's credentials, and may not
- * trace such a process.
- */
-export function nonDumpableReason(
-  processes: readonly NodeProcess[],
-  user: TreeUser['user'],
-): Refusal | undefined {
-  if (user === 'root') return undefined;
-  // An exiting process counts as non-dumpable too, but has no executable.
-  const found = processes.find(
-    ({ outerPid }) => isNonDumpable(outerPid, user.uid) && readProcLink(outerPid, 'exe') !== undefined,
-  );
+function nonDumpableReason(nonDumpable: readonly NodeProcess[]): Refusal | undefined {
+  const found = nonDumpable.find(({ outerPid }) => readProcLink(outerPid, 'exe') !== undefined);
   return found && refusal('non-dumpable', { pid: found.pid, comm: found.stat.comm });
 }
 

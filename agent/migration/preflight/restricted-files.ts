@@ -1,11 +1,7 @@
-// Preflight checks, on the source node, for open files that either root or the process's user cannot access.
-// Root may be denied on NFS with root_squash and on FUSE. The user may be denied a file that root opened and
-// passed down; krg calls such a file a restricted file.
+// Preflight checks, on the source node, for open files that the process's user cannot access. The user may be
+// denied a file that root opened and passed down; krg calls such a file a restricted file.
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
-import { hasLink, readFdLinks } from '../../platform/linux/proc/proc';
-import { TimeSlice } from '../../platform/daemon/time-slice';
-import type { NodeProcess } from '../../platform/linux/process-table';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -13,33 +9,7 @@ import { descriptorKey, directionOf, isRegular, LAST_STDIO_FD } from './plan-des
 import { openDirectories } from './safe-points';
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
-const NAMES_PER_LOOKUP = 1024; // a user chooses the total
 const O_PATH = 0o10000000; // missing from Node's fs.constants
-
-/**
- * Returns whether root is denied access to the working directory, the executable or an open file of any of
- * the processes. Rejects if a file system does not respond.
- */
-export async function anyFileDeniedToRoot(
-  files: Pick<UserFiles, 'follow'>,
-  processes: readonly NodeProcess[],
-): Promise<boolean> {
-  const timeSlice = new TimeSlice();
-  let names: string[] = [];
-  for (const [position, { outerPid }] of processes.entries()) {
-    await timeSlice.yieldIfExpired();
-    const open = readFdLinks(outerPid).filter(({ link }) => REGULAR_PATH_PATTERN.test(link));
-    names.push(
-      ...['cwd', 'exe', ...open.map(({ fd }) => `fd/${fd}`)].map((name) => `/proc/${outerPid}/${name}`),
-    );
-    if (names.length < NAMES_PER_LOOKUP && position < processes.length - 1) continue;
-    const found = await files.follow(names);
-    // Lookups also fail for a child that has just exited, but then the /proc link is gone too.
-    if (names.some((name, index) => found[index] === undefined && hasLink(name))) return true;
-    names = [];
-  }
-  return false;
-}
 
 /**
  * Returns whether the name under which the file was opened is deleted while another hard link remains. The

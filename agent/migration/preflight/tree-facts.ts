@@ -123,8 +123,6 @@ export interface TreeFacts {
    * name for each file to the path.
    */
   readonly foreignMountFiles: ReadonlyMap<string, string>;
-  /** The deleted files of other users that the tree's user may read; see `GhostCheck`. */
-  readonly readableGhosts: ReadonlySet<string>;
   readonly terminals: Terminals | null;
   /** The open directories, which decide whether the tree is at a safe point. */
   readonly directories: readonly ProcessFd[];
@@ -342,7 +340,6 @@ async function gatherFacts(
     hasWindow: false,
     inotifyInstances: [],
     foreignMountFiles: new Map(),
-    readableGhosts: new Set(),
     terminals: null,
     directories: [],
     directoryPairs: [],
@@ -391,10 +388,7 @@ async function gatherFacts(
     (await ipcReason({ processes, maps, user }, context, reference)) ??
     (await sharingReason({ processes, descriptors: migratingFds, maps }, index, allowsObjects));
   const deleted = { descriptors: migratingFds, maps, workingDirectories };
-  const { reason, readable } =
-    blocker === undefined
-      ? await checkGhosts(context.files, user, deleted, reference)
-      : { reason: blocker, readable: new Set<string>() };
+  const reason = blocker ?? (await checkGhosts(context.files, user, deleted));
   const transferredLocks = all.filter(
     ({ fd }, index) => fd.locks.length > (descriptors[index]?.fd.locks.length ?? 0),
   );
@@ -416,7 +410,6 @@ async function gatherFacts(
     hasWindow: hasWindow(descriptors, homeSockets, sockets),
     inotifyInstances: descriptors.filter(isInotifyInstance),
     foreignMountFiles: new Map([...foreignMountFiles].map(([key, { path }]) => [key, path])),
-    readableGhosts: readable,
     terminals: describeTerminals(processes, descriptors, plan.channels),
     directories: openDirectories(all),
     directoryPairs,

@@ -2,12 +2,11 @@
 // copies such files into its images, and the restore recreates them with the tree's user as owner. The user
 // must therefore already have read permission.
 import type { FileUser } from '../../platform/linux/proc/credentials';
-import { ghostKey, isForeignFile, mayOwnGhost, unreadableReason } from '../../platform/criu/image-ghosts';
-import { readMounts, statDeviceToDecimal, type Mount, type ProcMap } from '../../platform/linux/proc/proc';
+import { isForeignFile, mayOwnGhost, unreadableReason } from '../../platform/criu/image-ghosts';
+import type { ProcMap } from '../../platform/linux/proc/proc';
 import type { ProcessFd } from '../../platform/native/channel';
-import type { FoundFile, UserFiles } from '../../platform/native/user-files';
+import type { UserFiles } from '../../platform/native/user-files';
 import { refusal, type Refusal } from '../../../proto/errors';
-import { kernelDevice } from './kernel-files';
 
 const UNLINKED_PATTERN = /^\/(?!memfd:|dev\/zero |SYSV).* \(deleted\)$/;
 
@@ -17,35 +16,20 @@ interface DeletedCandidates {
   readonly workingDirectories: readonly { readonly path: string; readonly procPath: string }[];
 }
 
-/** The result of checking a tree's deleted files. */
-export interface GhostCheck {
-  /** Why the deleted files or directories cannot be restored. */
-  readonly reason: Refusal | undefined;
-  /** The `ghostKey` of each deleted file of another user that the tree's user may read. */
-  readonly readable: ReadonlySet<string>;
-}
-
 /**
- * Checks whether a tree's deleted files and directories can be restored. Rejects if a file system does not
- * respond.
- *
- * @param reference a process in the tree's mount namespace
+ * Returns a refusal if a tree's deleted files and directories cannot be restored. Rejects if a file system does
+ * not respond.
  */
 export async function checkGhosts(
   files: Pick<UserFiles, 'follow' | 'followFor'>,
   user: FileUser | 'root',
   candidates: DeletedCandidates,
-  reference: number | 'self',
-): Promise<GhostCheck> {
+): Promise<Refusal | undefined> {
   const foreign = user === 'root' ? [] : await findForeignFiles(files, user, candidates);
   const unreadable = foreign.find(({ isReadable }) => !isReadable);
-  const reason =
-    unreadable === undefined
-      ? await deletedWorkingDirectoryReason(files, candidates.workingDirectories)
-      : unreadableReason(unreadable.path.replace(/ \(deleted\)$/, ''));
-  if (reason !== undefined || foreign.length === 0) return { reason, readable: new Set() };
-  const mounts = readMounts(reference);
-  return { reason, readable: new Set(foreign.flatMap(({ file }) => keysOf(file, mounts.get(file.mountId)))) };
+  return unreadable === undefined
+    ? deletedWorkingDirectoryReason(files, candidates.workingDirectories)
+    : unreadableReason(unreadable.path.replace(/ \(deleted\)$/, ''));
 }
 
 // Lists each of the tree's deleted files that belong to another user once.
@@ -53,7 +37,7 @@ async function findForeignFiles(
   files: Pick<UserFiles, 'follow' | 'followFor'>,
   user: FileUser,
   { descriptors, maps }: DeletedCandidates,
-): Promise<{ path: string; file: FoundFile; isReadable: boolean }[]> {
+): Promise<{ path: string; isReadable: boolean }[]> {
   const all = [...descriptors.map(({ fd: { link, procPath } }) => ({ path: link, procPath })), ...maps];
   const unlinked = all.filter(({ path }) => UNLINKED_PATTERN.test(path));
   const found = await files.follow(unlinked.map(({ procPath }) => procPath));
@@ -69,16 +53,8 @@ async function findForeignFiles(
   );
   return uses.flatMap(({ path }, index) => {
     const file = judged[index];
-    return file === undefined ? [] : [{ path, file, isReadable: file.mayRead && mayOwnGhost(user, file) }];
+    return file === undefined ? [] : [{ path, isReadable: file.mayRead && mayOwnGhost(user, file) }];
   });
-}
-
-// On btrfs, CRIU records the device of the mount, which differs from the device that stat(2) reports.
-function keysOf({ dev, inode }: FoundFile, mount: Mount | undefined): string[] {
-  const device = statDeviceToDecimal(dev);
-  return [{ device }, ...(mount?.type === 'btrfs' ? [mount] : [])].map((item) =>
-    ghostKey(kernelDevice(item), inode),
-  );
 }
 
 /**

@@ -13,6 +13,15 @@ import type { TreeFacts } from './tree-facts';
 const MAX_DURATION_MS = 500; // a user chooses the number of inotify descriptors
 const ROOT = { uid: 0, gid: 0, groups: [] };
 
+/** Returns the mounts in the namespace of the process `reference`, in which to look for watched files. */
+export function watchMountsOf(reference: number | 'self'): NonNullable<WatchesQuery['mounts']> {
+  return [...readMounts(reference)].map(([id, mount]) => ({
+    id,
+    device: kernelDevice(mount),
+    path: mount.path,
+  }));
+}
+
 /**
  * Returns a refusal if the tree watches a file that its user cannot read by any path. Rejects if a file system
  * does not respond.
@@ -27,11 +36,7 @@ export async function watchedFileReason(
 ): Promise<Refusal | undefined> {
   if (inotifyInstances.length === 0) return undefined;
   const refs = processRefs(processes, toOwner(user));
-  const mounts = [...readMounts(reference)].map(([id, mount]) => ({
-    id,
-    device: kernelDevice(mount),
-    path: mount.path,
-  }));
+  const mounts = watchMountsOf(reference);
   const findUnreadable = async (query: WatchesQuery): ReturnType<UserFiles['watchedFiles']> => {
     const watched = await files.watchedFiles(query);
     const found = await files.find(

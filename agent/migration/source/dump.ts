@@ -26,8 +26,8 @@ import { readProcessFlags, setProcessFlags } from '../../platform/criu/image-pro
 import { coreOf, isStopped, pendingSignals } from '../../platform/criu/image-signals';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../platform/criu/image-timers';
 import { setZombieStatus } from '../../platform/criu/image-zombies';
-import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worker';
-import { withFreezerLink } from './freezer-link';
+import type { CriuWorker } from '../../platform/criu/worker';
+import { withFreezerAccess } from './freezer-link';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 import { dumpedLandlockReason } from './hidden-confinement';
 import { Cgroups } from '../../platform/linux/cgroups';
@@ -55,12 +55,8 @@ const MAX_FDINFO_BYTES = 8 << 20; // holds the fdinfo lines of MAX_POSIX_LOCKS l
 
 /** The facts about a frozen tree that the dump needs in addition to the tree's record. */
 export interface DumpInputs {
-  /** The frozen tree's credentials. */
-  readonly owner: Owner;
   /** The IDs that CRIU sees, which differ from the owner's for a mapped user. */
   readonly imageUser: FileUser | 'root';
-  /** The deleted files of other users that the owner may read; see `unreadableGhostReason`. */
-  readonly readableGhosts: ReadonlySet<string>;
   /** The system call in which each thread was blocked at the freeze, keyed by the thread ID in the images. */
   readonly waits: ReadonlyMap<number, ThreadWait>;
   /** Whether the images omit some memory, which krg-pages transfers separately. */
@@ -100,9 +96,7 @@ export async function runDump(
   root: NodeProcess,
   criu: CriuWorker,
   {
-    owner,
     imageUser,
-    readableGhosts,
     waits,
     isLazy,
     areSameFiles,
@@ -117,7 +111,8 @@ export async function runDump(
 ): Promise<Refusal | undefined> {
   const { isOriginal, channels, processes, pid } = tree.record;
   const isGuest = root.kind === 'guest';
-  const obstacle = workerReason(tree, owner, criu) ?? uncheckedChildReason(pid, tree.freezeCgroup, processes);
+  const obstacle =
+    delegatedFreezerReason(tree, criu.owner) ?? uncheckedChildReason(pid, tree.freezeCgroup, processes);
   if (obstacle !== undefined) return obstacle;
   const dumping = requestDump(frozen, criu, tree, {
     pid: isGuest ? root.pid : root.outerPid,
@@ -164,7 +159,7 @@ export async function runDump(
   recordZombieStatuses(tree, isGuest);
   recordProcessFlags(tree, isGuest);
   rearmAllDueTimers(tree, isGuest);
-  return rejection ?? imagesReason(tree, imageUser, criu, readableGhosts);
+  return rejection ?? imagesReason(tree, imageUser);
 }
 
 function fixEventDescriptors(directory: string, usesInotify: boolean): void {
@@ -206,23 +201,10 @@ function recordProcessFlags({ record, directory }: FrozenTree, isGuest: boolean)
 async function imagesReason(
   { record, directory }: FrozenTree,
   user: FileUser | 'root',
-  { sandbox }: CriuWorker,
-  readableGhosts: ReadonlySet<string>,
 ): Promise<Refusal | undefined> {
-  const readable = sandbox?.owner.kind === 'user' ? undefined : readableGhosts;
   return (
     incompleteDumpRefusal(record.pid, directory) ??
-    (user === 'root' ? undefined : unreadableGhostReason(directory, user, readable))
-  );
-}
-
-// A worker for a sandbox was started before the freeze, and the tree may have changed its credentials since.
-// A user's images must never be restored with more privileges, and root's CRIU must not enter a user's
-// sandbox.
-function workerReason(tree: FrozenTree, owner: Owner, { sandbox }: CriuWorker): Refusal | undefined {
-  return (
-    (sandbox && dumpOwnerReason(tree, owner, sandbox.owner)) ??
-    (sandbox?.owner.kind === 'user' ? undefined : delegatedFreezerReason(tree))
+    (user === 'root' ? undefined : unreadableGhostReason(directory, user))
   );
 }
 
@@ -235,16 +217,16 @@ export function dumpOwnerReason({ record }: FrozenTree, owner: Owner, expected: 
  * Returns a refusal if root's CRIU must not dump the tree, because the user may have kept a descriptor of the
  * tree's freezer. The user could thaw the tree after the checks, and have root dump a setuid program.
  */
-export function delegatedFreezerReason({ record, freezeCgroup }: FrozenTree): Refusal | undefined {
-  return Cgroups.wasFreezerDelegated(freezeCgroup)
+export function delegatedFreezerReason(
+  { record, freezeCgroup }: FrozenTree,
+  owner: Owner,
+): Refusal | undefined {
+  return owner.kind === 'root' && Cgroups.wasFreezerDelegated(freezeCgroup)
     ? refusal('freezer-delegated', { pid: record.pid })
     : undefined;
 }
 
 // Sends the dump request, and resolves with CRIU's exit status once the images are in the tree's directory.
-// A worker with a `sandbox` writes to a directory of its own, and copies the images from there. A
-// CRIU that runs with a user's credentials must own the freezer cgroup, because
-// CRIU insists on being able to freeze the tree.
 async function requestDump(
   frozen: FrozenTrees,
   criu: CriuWorker,
@@ -252,26 +234,12 @@ async function requestDump(
   options: Omit<DumpOptions, 'directory' | 'freezeCgroup' | 'isUnprivileged'>,
 ): Promise<number | null> {
   recordDeputyAttributes(tree);
-  const { directory, freezeCgroup } = tree;
-  const { sandbox } = criu;
-  if (sandbox === undefined)
-    return withFreezerLink(frozen, tree, (freezer) =>
-      criu.request(dumpRequest({ ...options, directory, freezeCgroup: freezer }), DUMP_TIMEOUT_MS),
-    );
-  const runsAsUser = sandbox.owner.kind === 'user';
-  const request = dumpRequest({
-    ...options,
-    directory: '.',
-    freezeCgroup: SANDBOX_FREEZER_PATH,
-    isUnprivileged: runsAsUser,
-  });
-  if (runsAsUser) Cgroups.delegateFreezer(freezeCgroup, sandbox.owner.credentials.uid);
-  criu.setImageDirectory(directory);
-  try {
-    return await criu.request(request, DUMP_TIMEOUT_MS);
-  } finally {
-    if (runsAsUser) Cgroups.reclaimFreezer(freezeCgroup);
-  }
+  const directory = criu.isConfined ? '.' : tree.directory;
+  const isUnprivileged = criu.owner.kind === 'user';
+  if (criu.isConfined) criu.setImageDirectory(tree.directory);
+  return withFreezerAccess(frozen, tree, criu, (freezeCgroup) =>
+    criu.request(dumpRequest({ ...options, directory, freezeCgroup, isUnprivileged }), DUMP_TIMEOUT_MS),
+  );
 }
 
 function rearmAllDueTimers({ record, directory }: FrozenTree, isGuest: boolean): void {

@@ -279,6 +279,11 @@ export class FrozenTrees {
     return join(this.paths.run, 'images', `${pid}.${generation}.out`);
   }
 
+  /** Returns the path for a link to the tree's freezer, which the tree's user can follow (freezer-link.ts). */
+  freezerLink({ record: { pid } }: Pick<FrozenTree, 'record'>): string {
+    return join(this.paths.run, `${pid}.freezer`);
+  }
+
   private treeFromRecord(record: FrozenRecord): FrozenTree {
     const directory = record.directory ?? this.imageDirectory({ record });
     return {

@@ -18,11 +18,9 @@ import {
   type TreeDescription,
   type TreeRef,
   type TreeRef__Output,
-  type UserCredentials__Output,
 } from '../../../proto';
 import { cannotMigrate, failure, refusal, refuse, refused } from '../../../proto/errors';
 import type { ModeChoice } from '../policy/transfer-mode';
-import type { CriuWorker } from '../../platform/criu/worker';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
@@ -49,7 +47,6 @@ import type { DirectSignals } from './direct-signals';
 import { assertNoneKilled, type TreeFacts } from '../preflight/tree-facts';
 import { hasHomeFiles, hasSandbox, namespaceReferenceOf, sandboxOf } from '../trees/tree-sandbox';
 import { movedFileReason, prepareHomefsCheck, type PreparedFileCheck } from '../preflight/replaced-files';
-import { anyFileDeniedToRoot } from '../preflight/restricted-files';
 import { stopPrecopy, prescanMappings, linkImagesToRounds, runPrecopy, skipCopiedPages } from './precopy';
 import {
   warmUpLockTable,
@@ -73,8 +70,8 @@ import { rootOf } from '../../platform/linux/proc/proc';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { WarmWorkers } from '../../platform/criu/warm-workers';
 import { measureSleeps } from '../../platform/linux/task-clocks';
+import { withWatchedPaths } from './watched-paths';
 import { readWaits } from './thread-waits';
-import { Cgroups } from '../../platform/linux/cgroups';
 import { suspensionDirectory } from '../common/suspended-images';
 import { heldTree } from './memory-holds';
 import { assertSuspendable, saveForSuspension } from './suspension-dump';
@@ -237,7 +234,6 @@ export class OutgoingMigrations {
   private async freezeAndSend(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
     const { target, generation, mode, data, files, homeNetwork, isUserListed, force, isSuspension } = request;
     const owner = ownerOf(request);
-    const hasRestrictedFiles = await this.checkRestrictedFiles(ref.pid);
     const stepTimer = new StepTimer(this.agent.peers.self.id);
     this.agent.table.refreshChanged();
     const root = this.agent.table.byPid(ref.pid);
@@ -257,7 +253,6 @@ export class OutgoingMigrations {
       noPostcopyReason: this.isNodeDeparting
         ? `${this.agent.peers.self.name} is about to go offline`
         : data.noPostcopyReason,
-      hasRestrictedFiles,
       isJobLeavingHome: this.isJobLeavingHome(root, processes),
       isHeld: held !== undefined,
       isUserListed,
@@ -335,20 +330,6 @@ export class OutgoingMigrations {
     return isJobLeavingHome ? this.agent.departureImages.dumpDirectory(ref) : undefined;
   }
 
-  // Returns whether the tree has open files that root cannot access. Skipped in a sandbox, where CRIU runs
-  // with the credentials of the tree's user anyway. Also true for a guest that such a CRIU has dumped before,
-  // which root must not dump (see `delegatedFreezerReason`).
-  private checkRestrictedFiles(pid: number): Promise<boolean> {
-    const { files, guests, table } = this.agent;
-    table.refreshChanged();
-    const root = table.byPid(pid);
-    if (root === undefined || sandboxOf(this.agent, root) !== undefined) return Promise.resolve(false);
-    const guest = guests.get(pid)?.record;
-    return guest !== undefined && Cgroups.wasFreezerDelegated(guests.cgroupOf(guest))
-      ? Promise.resolve(true)
-      : anyFileDeniedToRoot(files, table.treeOf(root));
-  }
-
   // Runs pre-copy if that mode was chosen, and returns the final mode. If pre-copy fails or is not
   // worthwhile, falls back to another mode.
   private async prepareMemory(
@@ -386,7 +367,7 @@ export class OutgoingMigrations {
     choice: ModeChoice,
     stepTimer: StepTimer,
   ): Promise<Result<Pick<DumpResult, 'description' | 'mode' | 'modeReason' | 'mustEndFirst'>>> {
-    const { root, target, hasRestrictedFiles } = candidate;
+    const { root, target } = candidate;
     expectDowntime(ref.pid);
     const lockServer = lockServerOf(candidate, files);
     const homeLockQuery = new HomeLockQuery(this.agent, root);
@@ -456,7 +437,7 @@ export class OutgoingMigrations {
     const streams = await draining;
     if (!tree.record.isOriginal) stepTimer.end('streams');
     await this.agent.failpoints.trigger('source-frozen');
-    const criu = this.takeCriuWorker(tree, root, hasRestrictedFiles ? facts.user : 'root');
+    const criu = this.warmWorkers.take(root, toOwner(facts.user), tree.freezeCgroup);
     tree.criu = criu;
     await beginSending(tree);
     tree.waits = { threads: waits, atMs: performance.now() };
@@ -465,10 +446,8 @@ export class OutgoingMigrations {
     const serviceSocketInodes = new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode));
     const { toAcquire } = locks;
     const dumpInputs = {
-      owner: toOwner(facts.user),
       imageUser: withHomeIds(this.agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
-      readableGhosts: facts.readableGhosts,
       waits,
       isLazy: lazy.length > 0,
       areSameFiles,
@@ -480,7 +459,9 @@ export class OutgoingMigrations {
     };
     await skippingCopiedPages;
     const dumping = this.warmWorkers.withSkippedRanges(ref.pid, lazy, () =>
-      superviseDump(this.agent, tree, criu, runDump(this.frozen, tree, root, criu, dumpInputs, stepTimer)),
+      withWatchedPaths(this.agent, root, facts, () =>
+        superviseDump(this.agent, tree, criu, runDump(this.frozen, tree, root, criu, dumpInputs, stepTimer)),
+      ),
     );
     dumping.catch(() => undefined); // awaited below, unless building the description fails first
     const fileCheck = this.prepareFileCheck(root, facts);
@@ -591,24 +572,6 @@ export class OutgoingMigrations {
     { pid, stat: { comm } }: NodeProcess,
   ): Result<never> | undefined {
     return this.frozen.isFrozenExternally(tree) ? refused(frozenExternallyRefusal(pid, comm)) : undefined;
-  }
-
-  // Returns the CRIU worker for the dump. `user` is an ordinary user if root cannot access the tree's files, and CRIU then
-  // runs with that user's credentials.
-  private takeCriuWorker(
-    { record, freezeCgroup: freezer }: FrozenTree,
-    root: NodeProcess,
-    user: UserCredentials__Output | 'root',
-  ): CriuWorker {
-    // A tree that a guest forked in a sandbox (`isOriginal`: never migrated) is frozen in its own
-    // cgroup, not in the guest's cgroup. Such a tree needs a new worker that is given that cgroup.
-    const sandbox = record.isOriginal ? sandboxOf(this.agent, root) : undefined;
-    if (user === 'root' && sandbox === undefined) return this.warmWorkers.take(root);
-    return this.warmWorkers.takeUnprivileged(root, {
-      owner: toOwner(user),
-      ...sandbox,
-      freezer,
-    });
   }
 
   // Has a guest's shim drain the guest's pipes and return the stream state. Starts right after the freeze, to

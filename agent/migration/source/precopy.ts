@@ -1,6 +1,6 @@
 // Pre-copy, on the source node: sends the memory of a process tree while the tree still runs. Each round
 // sends the pages written since the previous round. The rounds use the helper krg-precopy, or CRIU's pre-dump
-// if the kernel supports CRIU's dirty page tracking. An error ends the rounds, but does not fail the
+// for a tree of root's if the kernel has soft-dirty tracking. An error ends the rounds, but does not fail the
 // migration. See docs/design/memory-transfer.md.
 import { mkdirSync, rmSync, watch } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -15,7 +15,6 @@ import {
   preDumpRequest,
   readDumpedBytes,
 } from '../../platform/criu/pre-dump';
-import { DIRTY_TRACKING } from '../../platform/criu/features';
 import type { PrecopyHelper } from '../../platform/criu/precopy-helper';
 import { CriuWorker } from '../../platform/criu/worker';
 import type { NodeProcess } from '../../platform/linux/process-table';
@@ -29,7 +28,7 @@ import {
 } from '../../platform/criu/pre-dump-rounds';
 import { wouldFailWithEintr } from '../../platform/criu/syscall-restart';
 import { readThreadSyscall } from '../../platform/linux/proc/threads';
-import { withFreezerLink } from './freezer-link';
+import { withFreezerAccess } from './freezer-link';
 import { estimateMemory } from '../common/choose-mode';
 import { sandboxOf } from '../trees/tree-sandbox';
 import { freezeTree } from './freeze-tree';
@@ -172,7 +171,7 @@ async function runRounds(
   // No `await` may follow before `trackMemory`, which must get the processes that were checked.
   const obstacle = context.whyWithheld(agent.table.treeOf(context.root));
   if (obstacle !== undefined) throw new RefusalError(obstacle);
-  if (!agent.criuFeatures.has(DIRTY_TRACKING))
+  if (!agent.criuFeatures.canPreDump(context.owner.kind === 'root'))
     tree.precopyTracker = await trackMemory(agent, context, { directory: tree.directory, skipFile });
   let releasedAtMs = startMs;
   for (;;) {
@@ -248,7 +247,7 @@ async function runPreDumpRound(
   return { bytes, releasedAtMs };
 }
 
-// Each round sends memory of the frozen tree, which may have executed a setuid program since the last round.
+// Each round sends memory of the frozen tree, which may have changed its user since the last round.
 async function assertMayPreDump(
   { files, table }: Dependencies,
   { tree, root, owner, whyWithheld }: PrecopyContext,
@@ -258,7 +257,7 @@ async function assertMayPreDump(
   const obstacle =
     reason ??
     dumpOwnerReason(tree, toOwner(user), owner) ??
-    delegatedFreezerReason(tree) ??
+    delegatedFreezerReason(tree, owner) ??
     whyWithheld(processes) ??
     uncheckedChildReason(root.pid, tree.freezeCgroup, processes);
   if (obstacle !== undefined) throw new RefusalError(obstacle);
@@ -288,7 +287,7 @@ async function freezeOutsideTimedWait(
 // Runs CRIU's pre-dump, and resolves when the images are complete. Calls `onDetached` as soon as CRIU has
 // detached, which happens before CRIU reads the pages.
 async function preDump(
-  { frozen, tree, root, owner }: PrecopyContext,
+  { frozen, tree, root }: PrecopyContext,
   worker: CriuWorker,
   round: number,
   directory: string,
@@ -297,8 +296,8 @@ async function preDump(
   const pid = root.kind === 'guest' ? root.pid : root.outerPid;
   const previous = previousRound(round);
   const stop = onCriuDetached(directory, onDetached);
-  const status = await withFreezerLink(frozen, tree, (freezeCgroup) =>
-    worker.request(preDumpRequest({ pid, directory, freezeCgroup, previous, owner }), ROUND_TIMEOUT_MS),
+  const status = await withFreezerAccess(frozen, tree, worker, (freezeCgroup) =>
+    worker.request(preDumpRequest({ pid, directory, freezeCgroup, previous }), ROUND_TIMEOUT_MS),
   ).finally(stop);
   if (status !== 0)
     throw new Error(
@@ -311,6 +310,7 @@ function startWorker(
   inGuest: boolean,
 ): CriuWorker {
   return new CriuWorker({
+    owner: { kind: 'root' },
     nativeDirectory,
     commandPrefix: inGuest ? guestNamespace.commandPrefix : [],
     command: failpoints.command('criu-predump', config.criu.command),

@@ -49,7 +49,6 @@ import { countNotifyFilters, enclosingGuestOf, isNestedRoot } from '../trees/nes
 import {
   foreignSandboxOf,
   hasHomeFiles,
-  hasSandbox,
   namespaceReferenceOf,
   whyRootCannotUseHomefs,
 } from '../trees/tree-sandbox';
@@ -70,7 +69,7 @@ import {
 } from '../../platform/linux/proc/proc';
 import { isNonCanonical } from '../../platform/linux/terminal';
 import { mappedFileLockerReason, sharedWritableMaps } from '../preflight/shared-resources';
-import { namelessMappingReason, nonDumpableReason } from '../preflight/confinement';
+import { namelessMappingReason } from '../preflight/confinement';
 import { DescriptorIndex } from '../preflight/descriptor-index';
 import { pathsBeingLocked } from '../preflight/blocked-calls';
 import { gatherTreeFacts } from '../preflight/large-trees';
@@ -174,7 +173,7 @@ export class TreeInspector {
     await this.agent.failpoints.trigger('source-scanned');
     const reason = await this.whyRefusedBeforeFreeze(root, facts);
     if (reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, reason));
-    const blocker = ptraceRefusalReason(false) ?? criuObstacle;
+    const blocker = ptraceRefusalReason(facts.user !== 'root') ?? criuObstacle;
     if (blocker !== undefined)
       return refused(withContext(`${this.agent.peers.self.name} cannot dump ${ref.pid}`, blocker));
     try {
@@ -206,8 +205,7 @@ export class TreeInspector {
    * or could not return.
    */
   whyUnsafe(root: NodeProcess, facts: TreeFacts): Refusal | undefined {
-    const reason =
-      nonDumpableReason(facts.processes, facts.user) ?? brokenConnectionReason(facts.brokenConnections);
+    const reason = brokenConnectionReason(facts.brokenConnections);
     if (reason !== undefined) return reason;
     // A program may keep such a file forever, which must not keep the program on a remote node.
     if (
@@ -400,17 +398,11 @@ export class TreeInspector {
     return hasReturned ? this.agent.guests.get(root.pid)?.record.startTimeMs : undefined;
   }
 
-  private whyGuestStays(root: NodeProcess, { maps, processes, user }: TreeFacts): Refusal | undefined {
-    const isInSandbox = hasSandbox(this.agent, root);
+  private whyGuestStays(root: NodeProcess, { maps, user }: TreeFacts): Refusal | undefined {
     // Root's images would keep the shim's seccomp filter, and the restored filter would have no listener.
     if (user === 'root' && countNotifyFilters(this.agent, root.outerPid) > 0)
       return refusal('elevated-program', { pid: root.pid });
-    return (
-      namelessMappingReason(root, maps) ??
-      (isInSandbox ? nonDumpableReason(processes, user) : undefined) ??
-      this.incompleteMemory(root) ??
-      this.whyAtFileServerNode(root)
-    );
+    return namelessMappingReason(root, maps) ?? this.incompleteMemory(root) ?? this.whyAtFileServerNode(root);
   }
 
   // Adds the check of `access.users` to the preflight.

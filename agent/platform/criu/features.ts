@@ -39,9 +39,14 @@ export class CriuFeatures {
     return this.supported.has(feature);
   }
 
-  /** Whether either kind of dirty page tracking is available. */
-  get canPrecopy(): boolean {
-    return this.has(DIRTY_TRACKING) || this.has(WRITE_TRACKING);
+  /** Whether CRIU's pre-dump can copy a tree. A pre-dump runs as root, and so must not touch a user's tree. */
+  canPreDump(isRootsTree: boolean): boolean {
+    return isRootsTree && this.has(DIRTY_TRACKING);
+  }
+
+  /** Whether either kind of dirty page tracking is available for a tree. */
+  canPrecopy(isRootsTree: boolean): boolean {
+    return this.canPreDump(isRootsTree) || this.has(WRITE_TRACKING);
   }
 
   /** Runs the checks, and records in the agent's journal whether pre-copy is available. */
@@ -56,8 +61,8 @@ export class CriuFeatures {
     if (await this.runCheck(this.precopyCheckCommand)) this.supported.add(WRITE_TRACKING);
     this.journal.add(
       'note',
-      this.canPrecopy
-        ? 'pre-copy is available'
+      this.canPrecopy(true)
+        ? `pre-copy is available${this.canPrecopy(false) ? '' : " only for root's processes"}`
         : 'pre-copy is unavailable: the kernel has no dirty page tracking',
     );
   }

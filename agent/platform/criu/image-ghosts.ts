@@ -31,7 +31,7 @@ const IS_GHOST = 1;
 const FILES = 'files.img';
 const FILE_REG = 3; // file_entry of images/fdinfo.proto
 const REG = { id: 1, name: 6, mode: 10 } as const; // reg_file_entry of images/regfile.proto
-const GHOST = { uid: 1, gid: 2, mode: 3, dev: 4, inode: 5 } as const; // ghost_file_entry of images/ghost-file.proto
+const GHOST = { uid: 1, gid: 2, mode: 3 } as const; // ghost_file_entry of images/ghost-file.proto
 const HEADER_BYTES = 8;
 const ENTRY_OFFSET = 12;
 const HEAD_BYTES = 8192; // covers the entry, which holds at most a path
@@ -64,23 +64,14 @@ export async function renameGhosts(directory: string, user: FileUser | 'root'): 
 
 /**
  * Checks a finished dump before its ghosts leave the source. The preflight cannot see a descriptor that is in
- * flight in a Unix socket, and root's CRIU copies the file behind such a descriptor too.
+ * flight in a Unix socket.
  *
- * @param readable the `ghostKey` of each of other users' deleted files that the kernel lets `user` read. The
- *   images contain no ACLs. Undefined if CRIU ran as the user, and so copied only what the user could read.
  * @returns a refusal if `user` may not read the contents of a ghost
  */
-export async function unreadableGhostReason(
-  directory: string,
-  user: FileUser,
-  readable: ReadonlySet<string> | undefined,
-): Promise<Refusal | undefined> {
-  const isReadable = ({ file }: Ghost): boolean =>
-    mayOwnGhost(user, file) &&
-    (!isForeignFile(user, file) || readable?.has(ghostKey(file.dev, file.inode)) !== false);
+export async function unreadableGhostReason(directory: string, user: FileUser): Promise<Refusal | undefined> {
   for (const name of await readdir(directory)) {
     const id = /^ghost-file-([0-9a-f]+)\.img$/.exec(name)?.[1];
-    if (id === undefined || isReadable(await readGhost(join(directory, name)))) continue;
+    if (id === undefined || mayOwnGhost(user, (await readGhost(join(directory, name))).file)) continue;
     const ghosts = [...ghostsIn(readImage(join(directory, REMAPS)))];
     const [file = 0] = ghosts.find(([, ghost]) => ghost === Number.parseInt(id, 16)) ?? [];
     return unreadableReason(nameOf(file, readImage(join(directory, FILES))));
@@ -147,11 +138,6 @@ function isInGroup({ gid, groups }: FileUser, groupId: number): boolean {
   return groupId === gid || groups.includes(groupId);
 }
 
-/** Identifies a deleted file by its inode number, and its device number in the kernel's internal format. */
-export function ghostKey(kernelDevice: number, inode: number): string {
-  return `${kernelDevice}:${inode}`;
-}
-
 /** Whether the file is a regular file of another user. */
 export function isForeignFile(user: FileUser, { uid, mode }: Pick<FoundFile, 'uid' | 'mode'>): boolean {
   return (mode & S_IFMT) === S_IFREG && uid !== user.uid;
@@ -196,8 +182,7 @@ async function chownGhost(user: FileUser, path: string): Promise<boolean> {
 interface Ghost {
   readonly head: Buffer;
   readonly entry: Buffer;
-  /** `dev` has the kernel's internal format. */
-  readonly file: Record<keyof typeof GHOST, number>;
+  readonly file: { readonly uid: number; readonly gid: number; readonly mode: number };
 }
 
 async function readGhost(path: string): Promise<Ghost> {
@@ -205,7 +190,7 @@ async function readGhost(path: string): Promise<Ghost> {
   const entry = head.subarray(ENTRY_OFFSET, ENTRY_OFFSET + head.readUInt32LE(HEADER_BYTES));
   const field = (name: keyof typeof GHOST): number => numberIn(entry, GHOST[name]) ?? 0;
   const owner = { uid: field('uid'), gid: field('gid') };
-  return { head, entry, file: { ...owner, mode: field('mode'), dev: field('dev'), inode: field('inode') } };
+  return { head, entry, file: { ...owner, mode: field('mode') } };
 }
 
 async function readHead(path: string): Promise<Buffer> {

@@ -3,17 +3,9 @@
 // docs/design/memory-transfer.md.
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import {
-  CGROUPS_IGNORED,
-  CRIU_REQUEST,
-  encodeCriuRequest,
-  NO_DESCRIPTOR,
-  PRE_DUMP_MODE_READ,
-  PRE_DUMP_MODE_SPLICE,
-} from './rpc';
+import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR, PRE_DUMP_MODE_READ } from './rpc';
 import { readLogFile } from './criu';
 import { bytesIn, entriesOf, numberIn, readImage } from './image-format';
-import type { Owner } from '../../../proto';
 
 const PREDUMP_LOG = 'pre-dump.log';
 const PAGE_BYTES = 4096;
@@ -35,19 +27,17 @@ export interface PreDumpOptions {
   readonly freezeCgroup: string;
   /** The directory of the previous round, relative to `directory`. Undefined in the first round. */
   readonly previous: string | undefined;
-  readonly owner: Owner;
 }
 
 /**
  * Encodes the request for one round on a tree that is in a frozen cgroup. CRIU leaves the cgroup frozen. CRIU
  * copies the memory after detaching from the processes, and pages that are written meanwhile belong to the
- * next round. For a user's tree, CRIU must splice the pages before detaching, because a later read by PID could
- * reach a setuid program.
+ * next round. Only for trees of root's, because this CRIU runs as root.
  *
  * With `track_mem`, CRIU fails before touching the processes if the kernel cannot track dirty pages. Without
  * the option, CRIU would abort midway.
  */
-export function preDumpRequest({ pid, directory, freezeCgroup, previous, owner }: PreDumpOptions): Buffer {
+export function preDumpRequest({ pid, directory, freezeCgroup, previous }: PreDumpOptions): Buffer {
   return encodeCriuRequest(CRIU_REQUEST.singlePreDump, {
     ...NO_DESCRIPTOR,
     images_dir: directory,
@@ -56,7 +46,7 @@ export function preDumpRequest({ pid, directory, freezeCgroup, previous, owner }
     pid,
     shell_job: true,
     track_mem: true,
-    pre_dump_mode: owner.kind === 'root' ? PRE_DUMP_MODE_READ : PRE_DUMP_MODE_SPLICE,
+    pre_dump_mode: PRE_DUMP_MODE_READ,
     freeze_cgroup: freezeCgroup,
     manage_cgroups_mode: CGROUPS_IGNORED,
     timeout: STOP_TIMEOUT_S,

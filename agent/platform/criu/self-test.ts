@@ -120,6 +120,7 @@ async function dump(
     nativeDirectory,
     commandPrefix: enterNamespacesOf(nativeDirectory, identifyProcesses([outerPid])[0] ?? NO_PROCESS),
     command: [command],
+    owner: { kind: 'root' },
     environment: [`KRG_SKIP=${skipFile}`],
   });
   const request = dumpRequest({ pid, directory: images, freezeCgroup, channels: [], hasFileLocks: false });

@@ -2,11 +2,13 @@
 // preflight check, so that CRIU's startup does not add to the time for which the process tree is frozen.
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { isSameOwner, type Owner } from '../../../proto';
 import type { Config } from '../config/config';
 import { CriuWorker, type SandboxDumpOptions } from './worker';
 import type { Failpoints } from '../daemon/failpoints';
 import type { GuestNamespace } from '../linux/guest-namespace';
-import { listPids, readArgs, readStatus } from '../linux/proc/proc';
+import { toOwner, treeUser } from '../linux/proc/credentials';
+import { listPids, readArgs, readStatus, readStatusText } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
 import { ANSWERS_FILE } from './image-prctl';
 import { renderSkipFile, type LazyProcess } from './lazy-pages';
@@ -51,39 +53,42 @@ export class WarmWorkers {
   prewarm(root: NodeProcess): void {
     const [pid, isGuest] = [root.pid, root.kind === 'guest'];
     this.drop(pid);
-    if (this.context.failpoints.isOverridden('criu-dump')) return;
+    const status = readStatusText(root.outerPid);
+    if (status === undefined || this.context.failpoints.isOverridden('criu-dump')) return;
     const timer = setTimeout(() => this.drop(pid), IDLE_TIMEOUT_MS);
-    this.warm.set(pid, { worker: this.start(root), isGuest, timer });
+    this.warm.set(pid, {
+      worker: this.start(root, toOwner(treeUser([status]).user), this.sandboxOf(root)),
+      isGuest,
+      timer,
+    });
   }
 
   /**
    * Returns the prestarted worker for the tree, or a new worker if none is usable. The caller owns the worker
    * from now on.
+   *
+   * @param owner the credentials of the frozen tree
+   * @param freezer the cgroup of the frozen tree, which differs from the guest's for a tree that a guest has forked
    */
-  take(root: NodeProcess): CriuWorker {
+  take(root: NodeProcess, owner: Owner, freezer: string): CriuWorker {
     const [pid, isGuest] = [root.pid, root.kind === 'guest'];
     const warm = this.warm.get(pid);
     const isReusable =
       warm?.isGuest === isGuest &&
       warm.worker.isUsable &&
+      isSameOwner(owner, warm.worker.owner) &&
+      isSameOwner(warm.worker.owner, owner) &&
+      (warm.worker.sandbox?.freezer ?? freezer) === freezer &&
       warm.worker.outsider === this.outsiderOf(root) &&
       !this.context.failpoints.isOverridden('criu-dump');
     if (warm === undefined || !isReusable) {
       this.drop(pid);
-      return this.start(root);
+      const sandbox = this.sandboxOf(root);
+      return this.start(root, owner, sandbox && { ...sandbox, freezer });
     }
     clearTimeout(warm.timer);
     this.warm.delete(pid);
     return warm.worker;
-  }
-
-  /**
-   * Starts a worker with the given credentials and sandbox, for a tree with files that root may not access.
-   * Discards any prestarted worker.
-   */
-  takeUnprivileged(root: NodeProcess, sandbox: SandboxDumpOptions): CriuWorker {
-    this.drop(root.pid);
-    return this.start(root, sandbox);
   }
 
   /** Stops the prestarted worker of a tree that will not be dumped after all. */
@@ -117,13 +122,14 @@ export class WarmWorkers {
     return skipFileOf(this.context.config.paths.run, pid);
   }
 
-  private start(root: NodeProcess, sandbox = this.sandboxOf(root)): CriuWorker {
+  private start(root: NodeProcess, owner: Owner, sandbox: SandboxDumpOptions | undefined): CriuWorker {
     const [pid, isGuest] = [root.pid, root.kind === 'guest'];
     const { nativeDirectory, failpoints, config } = this.context;
     const file = skipFileOf(config.paths.run, pid);
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
     removeSkipFiles(file); // left over if an agent was killed during a dump
     return new CriuWorker({
+      owner,
       sandbox,
       nativeDirectory,
       commandPrefix: isGuest ? this.context.guestNamespace.commandPrefix : [],
@@ -148,9 +154,11 @@ export function isBeingDumped(runDirectory: string, pid: number): boolean {
   return listPids().some((worker) => readStatus(worker)?.uid === 0 && readArgs(worker).includes(variable));
 }
 
-// The path depends only on the PID, because the worker receives the path before the file's contents are
-// known.
-function skipFileOf(runDirectory: string, pid: number): string {
+/**
+ * Returns the path of a tree's skip file. The path depends only on the PID, because the worker receives the path
+ * before the file's contents are known.
+ */
+export function skipFileOf(runDirectory: string, pid: number): string {
   return join(runDirectory, 'images', `${pid}.skip`);
 }
 

@@ -26,22 +26,19 @@ export interface WorkerOptions {
   readonly timeNamespacePid?: number | undefined;
   /** The credentials of the process for the check for Landlock, as UID:GID:CAPABILITIES (native/lib/outsider.h). */
   readonly outsider?: string | undefined;
-  /** Undefined if CRIU can dump as root, with this node's own files. */
+  /** CRIU's credentials, which must be those of the tree. See docs/design/unprivileged-criu.md. */
+  readonly owner: Owner;
+  /** Undefined if the tree uses this node's own files and network. */
   readonly sandbox?: SandboxDumpOptions | undefined;
 }
 
 /**
- * Options for a dump with a user's credentials or inside a sandbox. A sandbox is the set of namespaces in
- * which a migrated process sees the files of its home node.
+ * Options for a dump inside a sandbox. A sandbox is the set of namespaces in which a migrated process sees the
+ * files of its home node.
  */
 export interface SandboxDumpOptions {
-  /**
-   * The sandbox, as in native/lib/sandbox.h. Undefined if the tree uses this node's own files, some of which
-   * only its user can access.
-   */
-  readonly sandboxHolder?: string;
-  /** The credentials that CRIU assumes, because only that user can access the sandbox's files. */
-  readonly owner: Owner;
+  /** The sandbox, as in native/lib/sandbox.h. */
+  readonly sandboxHolder: string;
   /** The cgroup in which the tree is frozen. */
   readonly freezer: string;
 }
@@ -57,6 +54,7 @@ export class CriuWorker {
   private hasSucceeded = false;
   /** True if CRIU has exited without a reply to the request, and may thus have left its parasite code behind. */
   hasDiedDuringRequest = false;
+  readonly owner: Owner;
   readonly sandbox: SandboxDumpOptions | undefined;
   readonly outsider: string | undefined;
 
@@ -67,8 +65,10 @@ export class CriuWorker {
     environment = [],
     timeNamespacePid,
     outsider,
+    owner,
     sandbox,
   }: WorkerOptions) {
+    this.owner = owner;
     this.sandbox = sandbox;
     this.outsider = outsider;
     const [program = '', ...args] = [
@@ -78,14 +78,14 @@ export class CriuWorker {
       ...environment.flatMap((variable) => ['--env', variable]),
       ...(timeNamespacePid === undefined ? [] : ['--clocks-of', String(timeNamespacePid)]),
       ...(outsider === undefined ? [] : ['--outsider', outsider]),
-      ...['--user', formatOwner(sandbox?.owner ?? { kind: 'root' })],
-      ...(sandbox === undefined ? [] : sandboxArguments(sandbox)),
+      ...['--user', formatOwner(owner)],
+      ...(sandbox === undefined ? [] : ['--freezer', sandbox.freezer, '--sandbox', sandbox.sandboxHolder]),
       '--',
       ...command,
       ...(sandbox === undefined ? [] : VALIDATE_BY_SIZE),
     ];
     // A user's CRIU must not have the controlling terminal of an agent that root has started from a shell.
-    const ownSession = sandbox !== undefined;
+    const ownSession = this.isConfined;
     this.program = startProgram(program, args, { streams: ['stdin', 'stdout'], ownSession });
     this.ended = this.program
       .then(async ({ stdout, ended }) => {
@@ -97,6 +97,11 @@ export class CriuWorker {
       })
       .catch(() => null)
       .finally(() => (this.hasEnded = true));
+  }
+
+  /** Whether CRIU dumps into a scratch directory, which is its working directory. */
+  get isConfined(): boolean {
+    return this.owner.kind === 'user' || this.sandbox !== undefined;
   }
 
   /** Whether the worker is still running and can take a request. */
@@ -124,10 +129,7 @@ export class CriuWorker {
     }
   }
 
-  /**
-   * Names the directory into which the worker copies the images. Call before `request` if `sandbox` is set.
-   * Such a CRIU dumps into a scratch directory, which is its working directory.
-   */
+  /** Names the directory into which the worker copies the images. Call before `request` if `isConfined`. */
   setImageDirectory(directory: string): void {
     this.writeMessage(Buffer.from(directory));
   }
@@ -173,8 +175,7 @@ function reportsSuccess(response: Buffer): boolean {
   }
 }
 
-// Validates files by size. To read build IDs, an unprivileged CRIU would reopen each file, including files
-// that only root can open.
+// Validates files by size. To read build IDs, CRIU would reopen each file through homefs.
 const VALIDATE_BY_SIZE = ['--file-validation', 'filesize'];
 
 /**
@@ -182,7 +183,3 @@ const VALIDATE_BY_SIZE = ['--file-validation', 'filesize'];
  * the cgroup as this descriptor.
  */
 export const SANDBOX_FREEZER_PATH = '/proc/self/fd/3000';
-
-function sandboxArguments({ sandboxHolder, freezer }: SandboxDumpOptions): string[] {
-  return ['--freezer', freezer, ...(sandboxHolder === undefined ? [] : ['--sandbox', sandboxHolder])];
-}

@@ -72,7 +72,7 @@ function listWrittenFiles(directory: string): void {
 
 const OPERATIONS: readonly ((directory: string) => unknown)[] = [
   ...[listWrittenFiles, appendedFiles, terminalSizes, clearTerminalOwners, inheritLog],
-  (directory) => unreadableGhostReason(directory, USER, new Set()),
+  (directory) => unreadableGhostReason(directory, USER),
   adoptGhosts,
   (directory) => inheritLockedFiles(directory, [LOCK], 'server'),
   (directory) => changeFileLocks(directory, (pid) => pid === 1, [LOCK]),

@@ -361,15 +361,6 @@ export function readProcLink(pid: number | 'self', name: string): string | undef
 }
 
 /**
- * Whether a link in /proc/PID exists, regardless of its target. An existing link shows that the process is alive
- * and still has the file open.
- */
-export function hasLink(path: string): boolean {
-  const [, pid, name = ''] = /^\/proc\/(\d+)\/(.+)$/.exec(path) ?? [];
-  return readProcLink(Number(pid), name) !== undefined;
-}
-
-/**
  * Whether a process runs krg-deputy, the relay that replaces a migrated process on its original node. The
  * deputy may not be listening yet.
  */

@@ -73,7 +73,6 @@ test('chooses copy if the target reports that post-copy is unavailable', () => {
       target: 2,
       wanted: 'auto',
       noPostcopyReason,
-      hasRestrictedFiles: false,
       isJobLeavingHome: false,
     } as const;
     const choice = chooseModeFor(agent, candidate, { lazyBytes: 100 * MIB, eagerBytes: 0 });

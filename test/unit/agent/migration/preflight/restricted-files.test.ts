@@ -1,37 +1,7 @@
-// Tests two checks before a migration: whether root can access the files of a process, and which open files
-// the process's user could not reopen (restricted files).
-import { spawnSync } from 'node:child_process';
-import {
-  findRestrictedFiles,
-  anyFileDeniedToRoot,
-} from '../../../../../agent/migration/preflight/restricted-files';
-import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
+// Tests the check for open files that the process's user could not reopen (restricted files).
+import { findRestrictedFiles } from '../../../../../agent/migration/preflight/restricted-files';
 import type { ProcessFd } from '../../../../../agent/platform/native/channel';
 import type { FoundFile } from '../../../../../agent/platform/native/user-files';
-
-test('reports a process with a file that root cannot access', async () => {
-  const lookedUp: string[] = [];
-  const files = (restrictedSuffix: string): Parameters<typeof anyFileDeniedToRoot>[0] => ({
-    follow: (names) => {
-      lookedUp.push(...names);
-      return Promise.resolve(
-        names.map((name) => (name.endsWith(restrictedSuffix) ? undefined : ({} as never))),
-      );
-    },
-  });
-  const self = [{ outerPid: process.pid } as NodeProcess];
-  expect([
-    await anyFileDeniedToRoot(files('/cwd'), self),
-    await anyFileDeniedToRoot(files('/none'), self),
-  ]).toEqual([true, false]);
-  expect(lookedUp).toContain(`/proc/${process.pid}/exe`);
-});
-
-test('reports no inaccessible files for a child that has exited', async () => {
-  const child = spawnSync('true');
-  const files = { follow: (names: readonly string[]) => Promise.resolve(names.map(() => undefined)) };
-  expect(await anyFileDeniedToRoot(files, [{ outerPid: child.pid } as NodeProcess])).toBe(false);
-});
 
 test('treats a file as restricted if the user lacks the access for which root opened the file', async () => {
   const READ = 0;

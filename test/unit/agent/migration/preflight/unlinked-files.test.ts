@@ -30,7 +30,7 @@ async function refusalReason(
   const files = { follow, followFor: (_user: unknown, names: readonly string[]) => follow(names) };
   const mapped = maps.map((path) => ({ path, procPath: path }) as ProcMap);
   const candidates = { descriptors: links.map(openFd), maps: mapped, workingDirectories: [] };
-  return (await checkGhosts(files, USER, candidates, 'self')).reason;
+  return await checkGhosts(files, USER, candidates);
 }
 
 test('refuses a deleted file that the user cannot read, even if the file is only mapped', async () => {

@@ -4,11 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
-import {
-  ghostKey,
-  renameGhosts,
-  unreadableGhostReason,
-} from '../../../../../agent/platform/criu/image-ghosts';
+import { renameGhosts, unreadableGhostReason } from '../../../../../agent/platform/criu/image-ghosts';
 import { bytesIn, entriesOf, imageOf, numberIn } from '../../../../../agent/platform/criu/image-format';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
@@ -126,10 +122,9 @@ test.each([
 );
 
 // A process that shares the tree's descriptor table could replace a descriptor after the preflight.
-test("lets root's CRIU send another user's ghost only if the preflight has found that file readable", async () => {
-  writeImages(['/x', '/srv/report'], [0, 0, 0o100644, 7, 42]);
-  expect(await unreadableGhostReason(directory, USER, new Set([ghostKey(7, 42)]))).toBeUndefined();
-  expect(await unreadableGhostReason(directory, USER, new Set([ghostKey(7, 43), ghostKey(8, 42)]))).toEqual(
+test('refuses an unreadable ghost before the images leave the source', async () => {
+  writeImages(['/x', '/srv/report'], [0, 0, 0o100600]);
+  expect(await unreadableGhostReason(directory, USER)).toEqual(
     refusalLike('deleted-file-unreadable', '/srv/report'),
   );
 });

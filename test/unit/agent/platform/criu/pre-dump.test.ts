@@ -49,27 +49,12 @@ const optionsOf = (request: Buffer): Buffer => bytesIn(request, 2) ?? Buffer.all
 const stringOption = (request: Buffer, field: number): string | undefined =>
   bytesIn(optionsOf(request), field)?.toString();
 
-const ROOT = { kind: 'root' } as const;
-
-test("takes the pages of a user's tree before the detach", () => {
-  const owner = { kind: 'user', credentials: { uid: 1, gid: 1, groups: [], bounding: 0 } } as never;
-  const request = preDumpRequest({
-    pid: 7,
-    directory: '/i/1',
-    freezeCgroup: '/c',
-    previous: undefined,
-    owner,
-  });
-  expect(numberIn(optionsOf(request), FIELD.preDumpMode)).toBe(1); // SPLICE
-});
-
 test('requests dirty tracking, reading after the detach, a short timeout, and the previous round as parent', () => {
   const first = preDumpRequest({
     pid: 7,
     directory: '/i/1',
     freezeCgroup: '/c',
     previous: undefined,
-    owner: ROOT,
   });
   expect(numberIn(first, 1)).toBe(13); // SINGLE_PRE_DUMP
   expect(
@@ -82,7 +67,7 @@ test('requests dirty tracking, reading after the detach, a short timeout, and th
   ).toEqual(['/i/1', '/c', undefined]);
   expect(
     stringOption(
-      preDumpRequest({ pid: 7, directory: '/i/2', freezeCgroup: '/c', previous: '../1', owner: ROOT }),
+      preDumpRequest({ pid: 7, directory: '/i/2', freezeCgroup: '/c', previous: '../1' }),
       FIELD.parentImg,
     ),
   ).toBe('../1');
