@@ -383,7 +383,7 @@ describe('a dump outside a sandbox', () => {
   test('finds the files of more inotify watches than the preflight examines', async () => {
     const program = `import ctypes, os, tempfile
 libc = ctypes.CDLL(None)
-fd, directory = libc.inotify_init(), tempfile.mkdtemp()
+fd, directory = libc.inotify_init(), tempfile.mkdtemp(dir='/dev/shm')
 for name in range(4200):
     open(f'{directory}/{name}', 'w').close()
     assert libc.inotify_add_watch(fd, f'{directory}/{name}'.encode(), 2) > 0
