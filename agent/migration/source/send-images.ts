@@ -15,10 +15,9 @@ import {
 import { readLazyProcesses, type LazyProcess } from '../../platform/criu/lazy-pages';
 import { estimateMemory } from '../common/choose-mode';
 import type { PagesLink } from '../../platform/native/pages-link';
-import { isNonDumpable, readStatus } from '../../platform/linux/proc/proc';
+import { readStatus } from '../../platform/linux/proc/proc';
 import { sendManifest, type TreeManifest } from '../common/tree-manifest';
 import type { TreeFacts } from '../preflight/tree-facts';
-import type { NodeProcess } from '../../platform/linux/process-table';
 
 type Dependencies = Pick<
   AgentContext,
@@ -35,8 +34,7 @@ const MAX_LAZY_DESCRIPTOR = 3800;
 
 /**
  * Selects the lazy memory: the ranges that the images omit and that krg-pages sends separately. Selects
- * nothing after pre-copy, which has already sent most pages, or for a small tree in copy mode. krg-pages
- * opens no memory that the tree's user may not read, so a non-dumpable process is omitted. A user's tree
+ * nothing after pre-copy, which has already sent most pages, or for a small tree in copy mode. A user's tree
  * with very high descriptor numbers has no lazy memory either.
  */
 export async function selectLazyProcesses(
@@ -47,12 +45,10 @@ export async function selectLazyProcesses(
   if (user !== 'root' && highestDescriptor > MAX_LAZY_DESCRIPTOR) return [];
   const isWorthwhile =
     mode === 'postcopy' || (mode === 'copy' && estimateMemory(processes).lazyBytes >= MIN_LAZY_BYTES);
-  const readable = ({ outerPid }: NodeProcess): boolean =>
-    user === 'root' || !isNonDumpable(outerPid, user.uid);
   return isWorthwhile
     ? readLazyProcesses(
         files.procMemory,
-        processes.filter(readable),
+        processes,
         (outerPid) => (readStatus(outerPid)?.lockedBytes ?? 0) > 0,
       )
     : [];

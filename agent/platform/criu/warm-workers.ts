@@ -48,7 +48,7 @@ export class WarmWorkers {
 
   /**
    * Starts a worker for a tree that will probably be dumped soon. `root` is the entry that the caller has
-   * checked. A new lookup by PID could miss the guest, and so choose root's CRIU without a sandbox.
+   * checked. A new lookup by PID could miss the guest, and so choose a CRIU without a sandbox.
    */
   prewarm(root: NodeProcess): void {
     const [pid, isGuest] = [root.pid, root.kind === 'guest'];
