@@ -8,8 +8,8 @@ import { renameSync, rmSync, symlinkSync } from 'node:fs';
 import { bytesOf } from '../../../proto/byte-text';
 import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worker';
 import { Cgroups } from '../../platform/linux/cgroups';
-import { attempt } from '../../platform/linux/proc/proc';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
+import { attempt, unlessOutOfDescriptors } from '../../platform/linux/proc/read-text';
 
 const POLL_INTERVAL_MS = 500;
 
@@ -51,7 +51,7 @@ async function withLink<T>(
   };
   updateLink();
   const timer = setInterval(() => {
-    if (!frozen.isFrozenExternally(tree)) return;
+    if (unlessOutOfDescriptors(() => frozen.isFrozenExternally(tree)) !== true) return;
     frozen.relocateFreezer(tree, () => {
       onRelocated();
       updateLink();

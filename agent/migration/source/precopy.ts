@@ -39,6 +39,7 @@ import { toOwner } from '../../platform/linux/proc/credentials';
 import { readTreeCredentials } from '../preflight/confinement';
 import { dumpOwnerReason, delegatedFreezerReason } from './dump';
 import { uncheckedChildReason } from './unchecked-children';
+import { unlessOutOfDescriptors } from '../../platform/linux/proc/read-text';
 
 type Dependencies = Pick<
   AgentContext,
@@ -325,7 +326,7 @@ function onCriuDetached(directory: string, callback: () => void): () => void {
     clearInterval(timer);
   };
   const check = (): void => {
-    if (!hasReleasedProcesses(directory)) return;
+    if (unlessOutOfDescriptors(() => hasReleasedProcesses(directory)) !== true) return;
     stop();
     callback();
   };

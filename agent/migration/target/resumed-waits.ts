@@ -4,6 +4,7 @@ import type { AgentContext } from '../../context';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import { listTasks } from '../../platform/linux/proc/proc';
 import { readThreadTimes } from '../../platform/linux/proc/threads';
+import { unlessOutOfDescriptors } from '../../platform/linux/proc/read-text';
 
 // A thread needs longer to reach its wait on a busy node. Each sample costs one read of /proc per thread.
 const SAMPLE_DELAYS_MS = [10, 40, 160, 480];
@@ -20,5 +21,5 @@ export function sampleResumedWaits(
         if (times !== undefined) sleepTimes.observe(times, performance.now());
       }
   };
-  for (const delayMs of SAMPLE_DELAYS_MS) setTimeout(sample, delayMs).unref();
+  for (const delayMs of SAMPLE_DELAYS_MS) setTimeout(() => unlessOutOfDescriptors(sample), delayMs).unref();
 }

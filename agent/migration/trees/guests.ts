@@ -26,6 +26,7 @@ import {
   UNKNOWN_USAGE,
   type Usage,
 } from '../../platform/linux/resource-usage';
+import { unlessOutOfDescriptors } from '../../platform/linux/proc/read-text';
 
 const EMPTY_POLL_INTERVAL_MS = 100; // how often to check whether a guest's last process has exited
 const KILL_MEMORY_MS = 600_000; // a home node that takes longer to reconnect has given up the job
@@ -132,7 +133,8 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   private removeCgroupWhenEmpty(tree: Pick<GuestRecord, 'pid' | 'generation'>): void {
-    if (!Cgroups.isPopulated(this.cgroupOf(tree))) return this.removeCgroup(tree);
+    if (unlessOutOfDescriptors(() => Cgroups.isPopulated(this.cgroupOf(tree))) === false)
+      return this.removeCgroup(tree);
     setTimeout(() => this.removeCgroupWhenEmpty(tree), EMPTY_POLL_INTERVAL_MS).unref();
   }
 
@@ -317,7 +319,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
   private trackLeftBehind(record: GuestRecord): void {
     const name = `${record.pid}.${record.generation}`;
     this.leftBehind.set(name, { record, isSuspended: false });
-    if (this.isPopulated(record))
+    if (unlessOutOfDescriptors(() => this.isPopulated(record)) !== false)
       return void setTimeout(() => this.trackLeftBehind(record), EMPTY_POLL_INTERVAL_MS).unref();
     this.leftBehind.delete(name);
     this.recordStore.remove(keyOf(record));
@@ -379,7 +381,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     if (this.guests.get(guest.record.pid) !== guest) return;
     const isNew = guest.record.rootEnded !== true;
     guest.record = { ...guest.record, rootEnded: true };
-    const isEmpty = !this.isPopulated(guest.record);
+    const isEmpty = unlessOutOfDescriptors(() => this.isPopulated(guest.record)) === false;
     if (isEmpty && guest.record.deputiesEnded === true) {
       this.forget(guest.record.pid, guest.record.generation);
       return void this.emit('ended', guest.record.pid);

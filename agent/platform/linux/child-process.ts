@@ -24,6 +24,8 @@ export const spawn = ((program: string, args: readonly string[], options: plain.
   child.stdin?.on('error', () => undefined);
   // Until the failure of a spawn is reported, Node.js signals an unset PID, such as 0: the agent's own group.
   if (child.pid === undefined) child.kill = (): boolean => false;
+  // Without free descriptors the child has no streams, so the caller may throw before it listens for the error.
+  if (child.pid === undefined) child.on('error', () => undefined);
   return child;
 }) as typeof plain.spawn;
 

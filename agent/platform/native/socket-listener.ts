@@ -12,6 +12,7 @@ import { decodeControl, type PassedConnection } from './control';
 import { FRAME } from './frames';
 import { describeExit, HelperRestarts } from './helper-restarts';
 import { fromIpcMessage } from './ipc-frames';
+import { unlessOutOfDescriptors } from '../linux/proc/read-text';
 
 const READY_TIMEOUT_MS = 10_000;
 
@@ -87,8 +88,11 @@ export class SocketListener {
   }
 
   private admit({ socket: number, uid, gid, pid, procInode }: PassedConnection, socket: Socket): void {
-    const startTicks = readStartTicksOf(pid, procInode) ?? -1;
-    const caller = this.identify({ uid, gid, pid, startTicks });
+    const caller = unlessOutOfDescriptors(() => {
+      const startTicks = readStartTicksOf(pid, procInode) ?? -1;
+      return this.identify({ uid, gid, pid, startTicks });
+    });
+    if (caller === undefined) return void socket.destroy();
     const user = { uid: caller.limitsUid };
     const service = this.endpoints[number]?.service;
     const admission = this.connections.acquire(user);

@@ -32,6 +32,7 @@ import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
 import { subordinateOwnerOf } from '../linux/subordinate-ids';
 import { refSuffix, type ProcessRef } from '../linux/proc/process-ref';
+import { unlessOutOfDescriptors } from '../linux/proc/read-text';
 
 // How long a query may stay blocked. Most queries take less than a millisecond, and the command-line tools wait only 3 s for the
 // agent.
@@ -539,7 +540,7 @@ class Helper {
       // a healthy query can spend seconds waiting for a CPU. The helper also waits while the agent is
       // too busy to read the results, so the idle time is counted in polls, between which the agent reads.
       const checkProgress = (): void => {
-        const current = activityOf(this.child.pid ?? 0);
+        const current = unlessOutOfDescriptors(() => activityOf(this.child.pid ?? 0));
         [activity, idlePolls] = [current ?? '', current === activity ? idlePolls + 1 : 0];
         if (idlePolls * POLL_INTERVAL_MS < timeoutMs && ++polls * POLL_INTERVAL_MS < maxMs) {
           timer = setTimeout(checkProgress, POLL_INTERVAL_MS);

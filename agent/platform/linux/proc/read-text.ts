@@ -21,9 +21,26 @@ export function attempt<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (['EMFILE', 'ENFILE'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    if (isDescriptorShortage(error)) throw error;
     return undefined; // typically, the process exited during the read
   }
+}
+
+/**
+ * Returns the result of `read`, or undefined if no descriptor is free. For timers and event handlers, in which an
+ * exception would end the agent. `read` must be safe to abandon at any step. Other errors are rethrown.
+ */
+export function unlessOutOfDescriptors<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (isDescriptorShortage(error)) return undefined;
+    throw error;
+  }
+}
+
+function isDescriptorShortage(error: unknown): boolean {
+  return ['EMFILE', 'ENFILE'].includes((error as NodeJS.ErrnoException).code ?? '');
 }
 
 /**
