@@ -78,12 +78,14 @@ export class ReservationRpc {
 
   /**
    * Requests work from a peer, and feeds the response to the scheduler. Logs to the journal if the peer sends
-   * a process.
+   * a process. An untrusted node's promise counts as a refusal, because false promises would reserve every free
+   * CPU. A process that such a node does send is admitted like any other arrival.
    */
   async steal({ to, id, report }: StealDecision): Promise<void> {
     const { peers, journal } = this.agent;
     const response = await peers.call(to, 'Steal', { from: peers.self.id, id, ...report }, RPC_TIMEOUT_MS);
-    const { pid, reason } = response.ok ? response.value : { pid: 0, reason: response.error.message };
+    const pid = response.ok && peers.isTrusted(to) ? response.value.pid : 0;
+    const reason = response.ok ? response.value.reason : response.error.message;
     this.step({ kind: 'steal-response', from: to, id, pid, reason });
     if (pid !== 0)
       journal.add('decision', `${peers.self.name} requested work from ${peers.name(to)} and receives ${pid}`);
