@@ -29,17 +29,23 @@ static void check(int result, const char *subject) {
     if (result != 0) errx(1, "libseccomp fails with error %d for %s", -result, subject);
 }
 
+/* Leaves `call` only the Unix, IP and netlink address families. */
+static void deny_other_families(scmp_filter_ctx filter, int call) {
+    const uint32_t deny = SCMP_ACT_ERRNO(ENOSYS);
+    for (unsigned family = AF_INET + 1; family < AF_NETLINK; family++)
+        if (family != AF_INET6)
+            check(seccomp_rule_add(filter, deny, call, 1, SCMP_A0(SCMP_CMP_EQ, family)), "socket");
+    check(seccomp_rule_add(filter, deny, call, 1, SCMP_A0(SCMP_CMP_GT, AF_NETLINK)), "socket");
+}
+
 /*
  * A network namespace does not isolate every address family: AF_VSOCK reaches the node's services and its
  * hypervisor. Landlock does not cover prlimit(2), with which a process could end its user's other guests.
  */
 static void add_confinement_rules(scmp_filter_ctx filter) {
     const uint32_t deny = SCMP_ACT_ERRNO(ENOSYS);
-    for (unsigned family = AF_INET + 1; family < AF_NETLINK; family++)
-        if (family != AF_INET6)
-            check(seccomp_rule_add(filter, deny, SCMP_SYS(socket), 1, SCMP_A0(SCMP_CMP_EQ, family)),
-                  "socket");
-    check(seccomp_rule_add(filter, deny, SCMP_SYS(socket), 1, SCMP_A0(SCMP_CMP_GT, AF_NETLINK)), "socket");
+    deny_other_families(filter, SCMP_SYS(socket));
+    deny_other_families(filter, SCMP_SYS(socketpair));
     check(seccomp_rule_add(filter, deny, SCMP_SYS(prlimit64), 2, SCMP_A0(SCMP_CMP_NE, 0),
                            SCMP_A2(SCMP_CMP_NE, 0)),
           "prlimit64");

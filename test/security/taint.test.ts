@@ -541,6 +541,8 @@ describe('a tainted tree at home', () => {
       mounts: `cat /proc/${neighbor.pid}/mountinfo`,
       limits: `prlimit --pid ${neighbor.pid} --core=0`,
       otherSockets: `perl -e 'socket(S, 40, 1, 0); exit($!{ENOSYS} ? 1 : 0)'`, // AF_VSOCK, which a kernel may lack
+      otherPairs: `perl -e 'socketpair(A, B, 30, 1, 0); exit($!{ENOSYS} ? 1 : 0)'`, // AF_TIPC
+      keyNames: 'cat /proc/keys',
       signal: `kill -0 ${neighbor.pid}`,
       terminal: `: >${terminalPath}`,
       keyring: `perl -e 'exit(syscall(250, 0, -4, 0) < 0)'`, // keyctl(KEYCTL_GET_KEYRING_ID, @u)

@@ -195,6 +195,9 @@ static void collect_layers(const struct sandbox_config *sandbox) {
     /* A tainted tree sees only the processes in its Landlock domain (lib/confine-guest.h). */
     const char *const proc_options[] = {"hidepid", sandbox->is_confined ? "ptraceable" : "off", NULL};
     add_layer("/proc", make_mount("proc", NOSUID_NODEV | MOUNT_ATTR_NOEXEC, proc_options));
+    /* This file names the user's keys. A device on a nodev mount cannot be opened. */
+    if (sandbox->is_confined && access("/proc/keys", F_OK) == 0)
+        add_bind_layer("/proc/keys", "/dev/null", NOSUID_NODEV | MOUNT_ATTR_RDONLY);
     if (sandbox->is_confined) add_confined_sys();
     else add_sys();
     add_devices(sandbox);
