@@ -208,7 +208,7 @@ export const CLUSTER_REFUSALS = {
     message: ({ name }: { name: string }) => `invalid node name ${name}`,
     summary: 'The node name is not valid.',
     remedy:
-      'Set `--name` to at most 63 letters, digits, hyphens, periods and underscores, with at least one letter.',
+      'Set `--name` to at most 63 letters, digits, hyphens, periods and underscores, with at least one letter; `all`, `balance`, `best`, `home` and `none` are reserved.',
   },
   'invalid-node-endpoint': {
     kind: 'bad-input',

@@ -29,9 +29,12 @@ const ADDRESS_PATTERN = /^[A-Za-z0-9][A-Za-z0-9.-]{0,252}$/; // a host name or I
 const ROSTER_URI_PATTERN = /(?:^|, )URI:krg:\/\/([A-Za-z0-9_.-]+)@([A-Za-z0-9.-]+):(\d{1,5})(?:,|$)/;
 const MAX_PEM_LENGTH = 8192; // krg's certificates have about 1000 characters
 
-/** Returns whether the name is valid for a joining node. */
+/** The words that commands accept in place of a node. `--deny none` would not deny a node named `none`. */
+const KEYWORDS = new Set(['all', 'balance', 'best', 'home', 'none']);
+
+/** Returns whether the name is valid for a joining node. An existing certificate may still name a keyword. */
 export function isMemberName(name: string): boolean {
-  return NAME_PATTERN.test(name);
+  return NAME_PATTERN.test(name) && !KEYWORDS.has(name);
 }
 
 /** Returns whether the address has the form of a host name or an IPv4 address. */
@@ -67,7 +70,7 @@ export function parseMemberCertificate(certPem: string, authority: X509Certifica
 function parseRosterUri(names: string): Pick<ClusterNode, 'name' | 'address' | 'port'> | undefined {
   const [, name = '', address = '', digits] = ROSTER_URI_PATTERN.exec(names) ?? [];
   const port = Number(digits);
-  return isMemberName(name) && isMemberAddress(address) && port >= 1 && port <= 65_535
+  return NAME_PATTERN.test(name) && isMemberAddress(address) && port >= 1 && port <= 65_535
     ? { name, address, port }
     : undefined;
 }

@@ -120,6 +120,8 @@ test('admits only one machine with a single-use token, even after a restart', as
 test.each([
   [{ name: 'n1' }, refusalText('node-name-in-use', 'n1')],
   [{ name: '12' }, refusalText('invalid-node-name')],
+  [{ name: 'none' }, refusalText('invalid-node-name')],
+  [{ name: 'home' }, refusalText('invalid-node-name')],
   [{ name: 'a b' }, refusalText('invalid-node-name')],
   [{ address: '10.0.0.1' }, refusalText('node-address-in-use', '10.0.0.1:7700', 'n1')],
   [{ address: 'x y' }, refusalText('invalid-node-endpoint')],
