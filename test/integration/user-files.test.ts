@@ -8,6 +8,7 @@ import {
   mkdirSync,
   mkdtempSync,
   openSync,
+  readFileSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -17,6 +18,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { identifyProcesses, NO_PROCESS } from '../../agent/platform/linux/proc/process-ref';
 import { UserFiles } from '../../agent/platform/native/user-files';
+import { eventually } from '../helpers/eventually';
 
 const OTHER_USER = { uid: 4711, gid: 4711, groups: [4712] };
 const files = new UserFiles(join(__dirname, '../../native/build'));
@@ -139,4 +141,35 @@ test('does not take a helper that waits for a busy child for a hung file system'
   writeFileSync(join(directory, 'krg-user-files'), script, { mode: 0o755 });
   const slowFiles = new UserFiles(directory);
   expect(await slowFiles.follow(['/']).finally(() => slowFiles.close())).toMatchObject([{ path: '/' }]);
+});
+
+// The targets of an epoll instance can fill the list of watched files, so one more entry would overflow the list.
+test('does not take a replaced descriptor for both an epoll instance and a watched directory', async () => {
+  const program = `import fcntl, os, select
+epoll, watched = select.epoll(), os.open("/", os.O_RDONLY)
+fcntl.fcntl(watched, fcntl.F_SETOWN, os.getpid())
+for fd in epoll.fileno(), watched: os.dup2(fd, 9); os.write(1, b"."); input()`;
+  const trace = join(directory, 'trace');
+  // The leak check of a sanitized build uses ptrace itself.
+  const stopAfterLink = `strace -E LSAN_OPTIONS=detect_leaks=0 -Df -o ${trace} -P fd/9 -e inject=readlinkat:signal=STOP:when=1`;
+  const script = `#!/bin/sh\nexec ${stopAfterLink} ${__dirname}/../../native/build/krg-user-files "$@"\n`;
+  writeFileSync(trace, '');
+  writeFileSync(join(directory, 'krg-user-files'), script, { mode: 0o755 });
+  const [holder, traced] = [spawn('/usr/bin/python3', ['-c', program]), new UserFiles(directory)];
+  try {
+    await once(holder.stdout, 'data');
+    const processes = identifyProcesses([holder.pid ?? 0]).map((found) => ({ ...found, uid: 0 }));
+    const listing = traced.descriptors(processes, { onlyFds: [9] });
+    const stoppedPid = await eventually(
+      async () => /^(\d+) +--- stopped by SIGSTOP/m.exec(readFileSync(trace, 'utf8'))?.[1],
+      Boolean,
+    );
+    holder.stdin.write('\n');
+    await once(holder.stdout, 'data');
+    process.kill(Number(stoppedPid), 'SIGCONT');
+    expect(await listing).toMatchObject({ open: [[{ link: 'anon_inode:[eventpoll]', watched: [] }]] });
+  } finally {
+    holder.kill();
+    traced.close();
+  }
 });

@@ -8,8 +8,11 @@ import { constants } from 'node:os';
 import { basename, dirname, resolve } from 'node:path';
 import { addExports } from '../../agent/migration/sandbox/export-command';
 import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
-import { attempt } from '../../agent/platform/linux/proc/proc';
-import { encodeControl } from '../../agent/platform/native/control';
+import { FileServers } from '../../agent/migration/sandbox/file-servers';
+import { ROLLBACK_TIMEOUT_MS } from '../../agent/migration/sandbox/undo-logs';
+import { attempt, readStat } from '../../agent/platform/linux/proc/proc';
+import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
+import { decodeControl, encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { injectSyscall } from '../helpers/inject-syscall';
@@ -382,6 +385,37 @@ test('rolls back the changes in a temporary directory, and restores no setuid bi
     expect(fs.readFileSync(`/tmp/${kept}`, 'utf8')).toBe('before');
   } finally {
     for (const name of [kept, added]) fs.rmSync(`/tmp/${name}`, { force: true });
+  }
+});
+
+test('logs no truncation of a FIFO, on which a rollback would block', async () => {
+  const tree = { savepoint: 1, pid: 11 };
+  fuse.pid = tree.pid;
+  expect(await errnoOf(FUSE.mknod, 'anna/job', encodeUint32s(0o10644, 0, 0, 0), names('fifo'))).toBe(0);
+  await server.home.request(FRAME.savepoint, encodeControl('TreeSavepoint', tree));
+  expect(await setAttributes('anna/job/fifo', SET_SIZE)).toBe(EINVAL);
+  const reply = await server.home.request(FRAME.rollback, encodeControl('Rollback', { tree }));
+  expect(decodeControl('RollbackResult', reply).outcome).toBe('ROLLED_BACK');
+});
+
+test('kills a server that does not confirm its fence', async () => {
+  const { link } = server.home;
+  const pids = server.home.pids().map(Number);
+  const [supervisor] = identifyProcesses(pids.filter((pid) => readStat(pid)?.pgrp === pid));
+  const servers = new FileServers({ config: { paths: { state: scratch.path } } } as never, () => []);
+  for (const pid of pids) process.kill(pid, 'SIGSTOP');
+  try {
+    jest.useFakeTimers();
+    const fencing = servers['fenceServer']('key', { link, supervisor, exportedPaths: [] } as never);
+    jest.advanceTimersByTime(ROLLBACK_TIMEOUT_MS);
+    jest.useRealTimers();
+    await expect(fencing).rejects.toThrow('no reply');
+    await eventually(
+      async () => server.home.pids(),
+      (left) => left.length === 0 && link.closed,
+    );
+  } finally {
+    for (const pid of server.home.pids()) process.kill(Number(pid), 'SIGCONT');
   }
 });
 
