@@ -9,8 +9,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { createInterface } from 'node:readline';
+import { stopEndpoint } from '../../agent/migration/sandbox/endpoint';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
+import { waitForClose } from '../../agent/platform/native/native-link';
 import { clusterPort } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
 import { holderOf } from '../helpers/netproxy';
@@ -58,7 +60,9 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   wire.close();
-  await Promise.all([remote.end(), home.end()]);
+  // An ordinary shutdown would wait a minute for the connections that the tests have left open.
+  for (const { link } of [remote, home]) stopEndpoint(link, true);
+  await Promise.all([remote, home].map(({ link }) => waitForClose(link)));
   holder.kill('SIGKILL');
 });
 
