@@ -8,6 +8,7 @@
  * receives nothing. The wrappers here therefore let a waiting sender receive its own messages into a backlog.
  */
 #include "preload/no-libc.h"
+#include "preload/private-sockets.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -71,7 +72,7 @@ static long receive_into_backlog(int fd) {
 /* Each process sends and receives through the same socket. Returns the length or a negative errno. */
 static long send_while_receiving(int fd, const struct msghdr *message, int flags) {
     for (int full_ms = 0; full_ms < FULL_BACKLOG_TIMEOUT_MS;) {
-        const long sent = preload_syscall(SYS_sendmsg, fd, (long)message, flags | MSG_DONTWAIT, 0);
+        const long sent = send_with_secret(fd, message, flags | MSG_DONTWAIT);
         if (sent != -EAGAIN) return sent;
         const long error = receive_into_backlog(fd);
         if (error == 0) continue;

@@ -13,6 +13,7 @@
 #include "lib/trusted-links.h"
 #include "preload/no-libc.h"
 #include "preload/own-files.h"
+#include "preload/private-sockets.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -185,7 +186,8 @@ int connect(int fd, const struct sockaddr *address, socklen_t size) {
     const char *path = address->sa_data;
     if (address->sa_family == AF_UNIX && path[0] == 'l' && path[1] == 'a' && path[2] == 'z' && path[3] == 'y')
         uses_postcopy = true;
-    return (int)preload_set_errno(preload_syscall(SYS_connect, fd, (long)address, (long)size, 0));
+    const long error = preload_syscall(SYS_connect, fd, (long)address, (long)size, 0);
+    return (int)preload_set_errno(error != 0 ? error : finish_private_connect(fd, address, size));
 }
 
 /*

@@ -1,5 +1,5 @@
-// Security test for the socket on which a dumping CRIU talks to the parasite code in the dumped process.
-// The socket is abstract, so every user can connect. CRIU must not mistake such a peer for the process.
+// Security tests for CRIU's own sockets: the one for the parasite code of a dump, and those for the descriptors
+// of a restore. The sockets are abstract, so every user can reach them.
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,26 +25,30 @@ beforeAll(async () => {
   lab = await sharedLab();
 });
 
+afterEach(() => lab.output('n1', ['sh', '-c', 'rm -f /run/krg/failpoints/criu-*']));
+
 afterAll(async () => {
   await lab.stop();
   scratch.remove();
 });
 
-/** Makes the dumps on n1 wait for the intruder's connection. */
-async function holdDumps(): Promise<void> {
-  const [library, wrapper] = [join(scratch.path, 'await-intruder.so'), join(scratch.path, 'criu')];
-  execFileSync('gcc', ['-shared', '-fPIC', '-o', library, join(__dirname, '../fixtures/await-intruder.c')]);
+/** Preloads a library from test/fixtures into the dumps or restores on n1. */
+async function preload(fixture: string, step: 'dump' | 'restore'): Promise<void> {
+  const [library, wrapper] = [join(scratch.path, `${fixture}.so`), join(scratch.path, 'criu')];
+  execFileSync('gcc', ['-shared', '-fPIC', '-o', library, join(__dirname, `../fixtures/${fixture}.c`)]);
   const criu = /command = "(.*)"/.exec(await lab.output('n1', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
   writeFileSync(wrapper, `#!/bin/sh\nLD_PRELOAD="${library} $LD_PRELOAD" exec ${criu} "$@"\n`, {
     mode: 0o755,
   });
   // The agent creates this directory when it prestarts CRIU, which the failpoint prevents.
   await lab.output('n1', ['mkdir', '-pm', '700', '/run/krg/images']);
-  await lab.output('n1', ['tee', '/run/krg/failpoints/criu-dump'], { stdin: `KRG_CRIU_COMMAND=${wrapper}` });
+  await lab.output('n1', ['tee', `/run/krg/failpoints/criu-${step}`], {
+    stdin: `KRG_CRIU_COMMAND=${wrapper}`,
+  });
 }
 
 test("another user cannot answer CRIU in place of root's process", async () => {
-  await holdDumps();
+  await preload('await-intruder', 'dump');
   const rootProgram = lab.spawn('n1', ['krgrun', 'sh', '-c', 'sleep 1000 & echo $$; wait']);
   const [, pid = ''] = await rootProgram.waitForOutput(/^(\d+)$/m);
   const intruder = startAsUser(lab, 'n1', `exec python3 -c '${INTRUDER}'`);
@@ -53,4 +57,15 @@ test("another user cannot answer CRIU in place of root's process", async () => {
   expect((await intruder.result()).stdout).toContain('received 0');
   expect(await checkpoint).toMatchObject({ code: 0, stderr: '' });
   await rootProgram.result();
+});
+
+test("an intruder's descriptors do not reach root's restored program", async () => {
+  const script = '{ echo $$; read -r line; echo "read $line"; } | cat';
+  const rootProgram = lab.spawn('n1', ['krgrun', 'sh', '-c', script]);
+  const [, pid = ''] = await rootProgram.waitForOutput(/^(\d+)$/m);
+  await lab.output('n1', ['migrate', pid, 'n2']);
+  await preload('inject-descriptors', 'restore');
+  await lab.output('n1', ['migrate', pid, 'n1']);
+  rootProgram.stdin.end('genuine\n');
+  expect((await rootProgram.result()).stdout).toContain('read genuine');
 });

@@ -1,0 +1,9 @@
+/* Part of krg-ctty.so: keeps other processes from sending descriptors into a restore. */
+#pragma once
+#include <sys/socket.h>
+
+/* sendmsg(2) for a message of one pointer to another restoring process. Returns the length or -errno. */
+long send_with_secret(int fd, const struct msghdr *message, int flags);
+
+/* Call after `fd` has connected to `address`. Returns 0 or -errno. */
+long finish_private_connect(int fd, const struct sockaddr *address, socklen_t size);
