@@ -6,8 +6,11 @@
 // JavaScript programs that migrate by serializing their own state.
 import { renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { format } from 'node:util';
+import { setLogger } from '@grpc/grpc-js';
 import { parseArguments, type CommandOutput } from '../cli/in-agent/command-line';
 import { krgdCommand } from '../cli/in-agent/krgd-command';
+import { writeLog } from './platform/daemon/log-output';
 import { agentVersion } from './platform/daemon/version';
 import { formatRefusal, refusal } from '../proto/errors';
 import { startRootAgent } from './root-agent';
@@ -85,7 +88,7 @@ async function main(values: {
 function reportRejection(reason: unknown): void {
   const text = reason instanceof Error ? (reason.stack ?? reason.message) : String(reason);
   const lines = text.slice(0, MAX_REPORTED_CHARACTERS).split('\n').map(printable);
-  process.stderr.write(`krgd: a background operation failed. Please report this bug: ${lines.join('\n')}\n`);
+  writeLog(`krgd: a background operation failed. Please report this bug: ${lines.join('\n')}\n`);
 }
 
 // False for a file that exists but that this user may not see.
@@ -114,6 +117,7 @@ export function start(): void {
   const command = krgdCommand(OUTPUT);
   process.exitCode = parseArguments(command, process.argv.slice(2), OUTPUT);
   if (process.exitCode !== undefined) return;
+  setLogger({ error: (...parts: unknown[]) => writeLog(`${format(...parts)}\n`) });
   main(command.opts()).catch((error: unknown) =>
     fail(error instanceof Error ? error.message : String(error), 1),
   );

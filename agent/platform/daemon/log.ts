@@ -1,8 +1,9 @@
 // The agent's two logs: a structured log on stderr for troubleshooting, and the journal, an in-memory list of
 // recent events that `krgadm log` shows.
-import { pino, destination, type Logger } from 'pino';
+import { pino, type Logger } from 'pino';
 import type { LoggedMigration } from '../../../proto';
 import { detachedPrefix } from '../../../proto/detach';
+import { writeLog } from './log-output';
 
 export type { Logger };
 
@@ -33,15 +34,9 @@ const MAX_TEXT_LENGTH = 1000; // users control parts of the text, such as names 
 // Routine entries record the scheduler's ordinary work. A busy node writes many of them every second.
 const isRoutine = (kind: JournalEntry['kind']): boolean => kind === 'decision' || kind === 'launch';
 
-/**
- * Creates the agent's logger. KRG_LOG sets the level, which defaults to info. Writes are synchronous, so that
- * the last line before a crash is not lost.
- */
+/** Creates the agent's logger. KRG_LOG sets the level, which defaults to info. */
 export function createLogger(nodeName: string): Logger {
-  return pino(
-    { level: process.env.KRG_LOG ?? 'info', base: { node: nodeName } },
-    destination({ fd: 2, sync: true }),
-  );
+  return pino({ level: process.env.KRG_LOG ?? 'info', base: { node: nodeName } }, { write: writeLog });
 }
 
 /** Keeps the newest events of this node in memory, and also writes each event to the log. */
