@@ -67,6 +67,9 @@ export async function listenForPeers(
     socket.once('close', () => counter.release(caller));
     return counter.acquire(caller) === 'accept';
   };
+  // A node trusts itself, but not whoever holds one of its former keys.
+  const hasOwnKey = ({ publicKey }: X509Certificate): boolean =>
+    publicKey.equals(new X509Certificate(tls.cert).publicKey);
   const admitPeer = (socket: TLSSocket): boolean => {
     // Reject resumed TLS sessions: the client presents no certificate, so nothing checks that the certificate
     // is still valid.
@@ -80,7 +83,7 @@ export async function listenForPeers(
       roster?.reportRejected(certificate.toString(), socket.remoteAddress ?? '');
       return false;
     }
-    if (member.id !== self && !admitByKind(socket, member.id, member)) return false;
+    if (!(member.id === self ? hasOwnKey(certificate) : admitByKind(socket, member.id, member))) return false;
     nodeBySocket.set(socket, member);
     socket.once('close', () => nodeBySocket.delete(socket));
     return true;

@@ -43,13 +43,14 @@ async function nextEvent(relay: RelaySocket, event: 'frame' | 'close'): Promise<
 describe('over TLS', () => {
   let port: number;
   const kinds: string[] = [];
-  let home: TlsFiles, remote: TlsFiles, foreignTls: TlsFiles, listener: PeerListener;
+  let home: TlsFiles, remote: TlsFiles, foreignTls: TlsFiles, formerRemote: TlsFiles, listener: PeerListener;
   let accepted: RelaySocket | undefined;
 
   beforeAll(async () => {
     const authority = await createAuthority('a cluster', now);
     [home, remote] = [await tlsOf(authority, 1), await tlsOf(authority, 2)];
     foreignTls = { ...(await tlsOf(await createAuthority('another', now), 1)), ca: remote.ca };
+    formerRemote = await tlsOf(authority, 2);
     port = await freePort();
     listener = await listenForPeers(bindPort('127.0.0.1', port), remote, undefined, {
       call: () => kinds.push('call'),
@@ -68,6 +69,13 @@ describe('over TLS', () => {
   });
 
   afterAll(() => listener.close());
+
+  // A node trusts itself, even if it is an untrusted node.
+  test("rejects the listener's own node ID with a former key", async () => {
+    const relay = RelaySocket.dial({ id: 2, address: '127.0.0.1', port }, formerRemote).join(TREE_REF);
+    await nextEvent(relay, 'close');
+    expect(kinds).toEqual([]);
+  });
 
   test('sends the tree reference and delivers the refusal before the relay closes', async () => {
     const relay = RelaySocket.dial({ id: 2, address: '127.0.0.1', port }, home).join(TREE_REF);
