@@ -64,9 +64,10 @@ export class DepartureImages {
    *
    * @param description the job as it will be after a restart
    * @param streams the shim's STATE frames; empty on the first migration, where all streams start at offset 0
+   * @returns the directory of the kept images
    * @throws if the disk is full, or the images exceed the user's quota
    */
-  async keep(migration: MigrationRef, description: TreeDescription, streams: Buffer): Promise<void> {
+  async keep(migration: MigrationRef, description: TreeDescription, streams: Buffer): Promise<string> {
     const [dump, directory] = [this.dumpDirectory(migration), this.directoryOf(migration)];
     await mkdir(directory, { mode: 0o700 });
     this.hasCleanupWork = true;
@@ -92,6 +93,7 @@ export class DepartureImages {
     const uid = complete.user?.uid ?? 0;
     this.stored.set(directory, { uid, bytes, checkpoint });
     await this.checkQuota(uid, 1); // the job may have grown since the check before the freeze
+    return directory;
   }
 
   /** Returns the checkpoint that the migration's commit must record, or undefined if no images were kept. */

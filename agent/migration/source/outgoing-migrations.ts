@@ -73,6 +73,8 @@ import { measureSleeps } from '../../platform/linux/task-clocks';
 import { withWatchedPaths } from './watched-paths';
 import { readWaits } from './thread-waits';
 import { suspensionDirectory } from '../common/suspended-images';
+import { findPathOwners, storePathOwners } from '../home/path-owners';
+import { reopenedPaths } from '../../platform/criu/images';
 import { heldTree } from './memory-holds';
 import { assertSuspendable, saveForSuspension } from './suspension-dump';
 import type { OwnedTree } from './track-memory';
@@ -514,12 +516,10 @@ export class OutgoingMigrations {
     facts: TreeFacts,
     { description, streams }: { readonly description: TreeDescription; readonly streams: Buffer },
   ): Promise<void> {
-    if (isJobLeavingHome)
-      await this.agent.departureImages.keep(
-        ref,
-        { ...description, sockets: socketsAfterRestart(facts) },
-        streams,
-      );
+    if (!isJobLeavingHome) return;
+    const restarted = { ...description, sockets: socketsAfterRestart(facts) };
+    const directory = await this.agent.departureImages.keep(ref, restarted, streams);
+    await storePathOwners(directory, await findPathOwners(this.agent, facts.user, reopenedPaths(directory)));
   }
 
   // Repeats the home node's checks for the frozen tree, before any memory or socket is handed over. An untrusted

@@ -11,6 +11,7 @@ const PROGRAM = `
 import os, socket, sys
 port = socket.create_server(("127.0.0.1", 0)) if sys.argv[1] == "port" else None
 ballast = b"x" * (64 << 20) if sys.argv[1] == "large" else None
+foreign = open("/srv/foreign") # belongs to a third user
 path, previous = f"/tmp/state-{os.getpid()}", ""
 open(path, "w").close()
 print(os.getpid(), flush=True)
@@ -30,7 +31,7 @@ jest.setTimeout(180_000);
 beforeAll(async () => {
   process.env.KRG_FAILPOINTS = '1';
   lab = await startLab({ nodes: 2, disks: 'own', latencyMs: 0.5 });
-  await run('n1', 'useradd -m anna');
+  await run('n1', 'useradd -m anna; install -o daemon -m 644 /dev/null /srv/foreign');
 });
 
 afterAll(() => {
