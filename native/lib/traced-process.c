@@ -104,6 +104,9 @@ static struct thread *add_thread(struct tracee *tracee, pid_t tid) {
 static bool seize_thread(struct tracee *tracee, pid_t tid) {
     if (trace(PTRACE_SEIZE, tid, 0, (void *)TRACE_OPTIONS) != 0)
         return fail("cannot trace thread %d of process %d: %m", tid, tracee->pid);
+    /* Another process may have taken the ID since the listing. That process is released when the caller
+     * exits. */
+    if (syscall(SYS_tgkill, tracee->pid, tid, 0) != 0) return fail("thread %d exited", tid);
     struct thread *thread = add_thread(tracee, tid);
     if (thread == NULL) return fail("out of memory");
     if (trace(PTRACE_INTERRUPT, tid, 0, NULL) != 0) return fail("cannot stop thread %d: %m", tid);

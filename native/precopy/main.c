@@ -48,7 +48,7 @@ static bool is_confined;
  */
 static bool drop_if_exited(int index) {
     struct tracked_process *process = &processes[index];
-    if (kill(process->outer_pid, 0) == 0 || errno != ESRCH) return false;
+    if (kill(process->ref.pid, 0) == 0 || errno != ESRCH) return false;
     if (process->tracker >= 0) close(process->tracker);
     if (process->tracker >= 0) close(process->memory);
     if (process->maps >= 0) close(process->maps);
@@ -62,9 +62,9 @@ static bool add_process(const PrecopyProcess *request) {
     processes = realloc(processes, (size_t)(process_count + 1) * sizeof *processes);
     if (processes == NULL) kill_self();
     struct tracked_process *process = &processes[process_count++];
-    *process = (struct tracked_process){.pid = pid, .outer_pid = outer_pid, .tracker = -1, .maps = -1};
-    hashes_read(&process->previous, dir_fd, round_count, pid);
     const struct process_ref ref = {outer_pid, request->start_ticks, request->uid};
+    *process = (struct tracked_process){.pid = pid, .ref = ref, .tracker = -1, .maps = -1};
+    hashes_read(&process->previous, dir_fd, round_count, pid);
     if (tid != 0) process->tracker = tracker_open(ref, tid, request->asleep_ms, &process->memory);
     if (process->tracker >= 0) open_maps(process);
     return tid == 0 || process->tracker >= 0 || drop_if_exited(process_count - 1);

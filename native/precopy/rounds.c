@@ -295,13 +295,13 @@ static bool check_no_direct_reads(pid_t pid) {
 static bool copy_written(struct tracked_process *process, struct round *round) {
     struct mapping mapping;
     struct ranges written = {0};
-    char *maps = read_proc_file(process->outer_pid, "maps"), *rest = maps;
-    int pagemap = open_proc(process->outer_pid, "pagemap");
+    char *maps = read_proc_file(process->ref.pid, "maps"), *rest = maps;
+    int pagemap = open_proc(process->ref.pid, "pagemap");
     bool ok = maps != NULL && pagemap >= 0;
     for (char *line; ok && (line = strsep(&rest, "\n")) != NULL;)
         if (parse_mapping(line, &mapping) && is_precopy_candidate(&mapping))
             ok = scan_written(process, pagemap, &mapping, &written);
-    ok = ok && check_no_direct_reads(process->outer_pid) && copy_ranges(process, round, &written);
+    ok = ok && check_no_direct_reads(process->ref.pid) && copy_ranges(process, round, &written);
     ranges_clear(&written);
     free(maps);
     if (pagemap >= 0) close(pagemap);
@@ -332,7 +332,7 @@ static uint64_t batch_end(const struct ranges *copied, uint64_t start) {
 
 void open_maps(struct tracked_process *process) {
     char path[64];
-    snprintf(path, sizeof path, "/proc/%d/maps", process->outer_pid);
+    snprintf(path, sizeof path, "/proc/%d/maps", process->ref.pid);
     process->maps = open(path, O_RDONLY | O_CLOEXEC);
 }
 
@@ -355,8 +355,8 @@ void stop_tracking(struct tracked_process *process) {
 
 bool round_finish(struct tracked_process *process) {
     struct mapping mapping;
-    char *maps = read_proc_file(process->outer_pid, "maps"), *rest = maps;
-    int pagemap = open_proc(process->outer_pid, "pagemap"), scanned = 1;
+    char *maps = read_proc_file(process->ref.pid, "maps"), *rest = maps;
+    int pagemap = open_proc(process->ref.pid, "pagemap"), scanned = 1;
     for (char *line; maps != NULL && pagemap >= 0 && scanned >= 0 && (line = strsep(&rest, "\n")) != NULL;) {
         if (!parse_mapping(line, &mapping) || !is_precopy_candidate(&mapping)) continue;
         struct ranges unchanged = {0};

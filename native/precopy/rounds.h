@@ -3,6 +3,7 @@
  * previous round, so that CRIU has little to dump once the process is frozen.
  */
 #pragma once
+#include "lib/process-handle.h"
 #include "lib/ranges.h"
 #include "precopy/hashes.h"
 
@@ -30,7 +31,7 @@ struct round {
 
 struct tracked_process {
     uint32_t pid; /* PID in CRIU's images */
-    pid_t outer_pid;
+    struct process_ref ref;
     int tracker; /* userfaultfd; -1: not tracked, CRIU dumps all memory */
     int memory;  /* /proc/PID/mem of the tracked address space */
     int maps;    /* /proc/PID/maps of a tracked process, for stop_tracking() after the loss of /proc */

@@ -26,14 +26,24 @@ static void forget_smaps(struct tracked_process *process) {
     process->smaps = NULL;
 }
 
+/* The user's CRIU gets the copy of smaps, which must not show a setuid program or a later holder of the PID.
+ */
+static bool is_users_process(const struct tracked_process *process) {
+    struct process_handle handle;
+    if (!open_process(&handle, process->ref)) return clear_failure(), false;
+    close_process(&handle);
+    return true;
+}
+
 bool skipped_snapshot_smaps(struct tracked_process *process, const char *file, size_t *free_bytes) {
     char path[PATH_MAX];
     smaps_copy_path(path, process, file);
     forget_smaps(process);
     unlink(path);
     if (*free_bytes == 0) return true;
-    process->smaps = read_proc_file(process->outer_pid, "smaps");
+    process->smaps = read_proc_file(process->ref.pid, "smaps");
     if (process->smaps == NULL) return false;
+    if (!is_users_process(process)) return forget_smaps(process), true;
     size_t size = strlen(process->smaps);
     if (size > *free_bytes) {
         forget_smaps(process);
@@ -61,7 +71,7 @@ static bool has_mappings(const char *smaps, const char *maps) {
 }
 
 static bool is_smaps_current(const struct tracked_process *process) {
-    char *maps = process->smaps == NULL ? NULL : read_proc_file(process->outer_pid, "maps");
+    char *maps = process->smaps == NULL ? NULL : read_proc_file(process->ref.pid, "maps");
     bool current = maps != NULL && has_mappings(process->smaps, maps);
     free(maps);
     return current;
@@ -87,7 +97,7 @@ bool skipped_write(struct tracked_process *process, const char *file, FILE *to, 
         smaps_copy_path(path, process, file);
         unlink(path);
         free(process->smaps);
-        process->smaps = wipe_on_fork ? read_proc_file(process->outer_pid, "smaps") : NULL;
+        process->smaps = wipe_on_fork ? read_proc_file(process->ref.pid, "smaps") : NULL;
         if (wipe_on_fork && process->smaps == NULL) return false;
     }
     if (process->precopied.count > MAX_RANGES)

@@ -7,6 +7,7 @@ import {
   chmodSync,
   existsSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   realpathSync,
   rmSync,
@@ -70,18 +71,19 @@ function run(
   });
 }
 
+const injectArguments = (pid: number): string[] => [
+  ...['--pid', String(pid), '--owner', `${ATTACKER}:${ATTACKER}`],
+  ...['--procs', join(new Cgroups().pathOf(pid) ?? '', 'cgroup.procs')],
+  ...['--exec', join(native, 'krg-deputy'), '--', 'victim'],
+];
+
 const TRACERS: Record<string, (pid: number) => void> = {
   'krg-precopy': (pid) => {
     const request = encodeControl('PrecopyProcess', { ...ref, pid, tid: pid, asleepMs: 0 });
     const input = encodeFrame(FRAME.precopyProcess, request);
     run(join(native, 'krg-precopy'), [scratch.path, join(scratch.path, 'skip')], { input });
   },
-  'krg-inject': (pid) =>
-    run(join(native, 'krg-inject'), [
-      ...['--pid', String(pid), '--owner', `${ATTACKER}:${ATTACKER}`],
-      ...['--procs', join(new Cgroups().pathOf(pid) ?? '', 'cgroup.procs')],
-      ...['--exec', join(native, 'krg-deputy'), '--', 'victim'],
-    ]),
+  'krg-inject': (pid) => run(join(native, 'krg-inject'), injectArguments(pid)),
   CRIU: (pid) =>
     run(
       defaults.criu.command,
@@ -109,6 +111,35 @@ test.each(Object.keys(TRACERS))(
   },
   60_000,
 );
+
+test("krg-precopy copies no smaps of a process that is not the user's", () => {
+  const directory = mkdtempSync(join(scratch.path, 'smaps-'));
+  const copiesFor = (uid: number): string[] => {
+    const request = encodeControl('PrecopyProcess', { ...ref, uid, pid: uid, tid: 0, asleepMs: 0 });
+    const input = Buffer.concat([
+      encodeFrame(FRAME.precopyProcess, request),
+      encodeFrame(FRAME.precopySmaps),
+    ]);
+    spawnSync(join(native, 'krg-precopy'), [directory, join(directory, 'skip')], { input });
+    return readdirSync(directory);
+  };
+  expect(copiesFor(ATTACKER + 1)).toEqual([]);
+  expect(copiesFor(ATTACKER)).toEqual([`skip.${ATTACKER}`]);
+});
+
+// The mount stands for a listed thread that has exited, and whose ID another process has taken.
+test('krg-inject does not take a later holder of a thread ID for a thread', () => {
+  const bystander = spawn('sleep', ['600']);
+  const tasks = `/proc/${ref.outerPid}/task`;
+  const script = `mount -t tmpfs none ${tasks}; mkdir ${tasks}/${ref.outerPid} ${tasks}/${bystander.pid}; exec "$@"`;
+  const { stderr } = spawnSync(
+    'unshare',
+    ['-m', 'sh', '-ec', script, 'sh', join(native, 'krg-inject'), ...injectArguments(ref.outerPid)],
+    { encoding: 'utf8', timeout: 60_000 },
+  );
+  bystander.kill('SIGKILL');
+  expect(stderr).toContain(`thread ${bystander.pid} exited`);
+});
 
 // The process stops itself in front of `syscall; int3`, the code with which CRIU makes its own calls.
 test("a stopped process executes no instruction while root's CRIU seizes it", async () => {

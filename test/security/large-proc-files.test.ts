@@ -304,7 +304,13 @@ file = os.open('file', os.O_RDONLY | os.O_CREAT)`;
     ['refuses a huge smaps file', 18_000, 1, []],
   ])('krg-precopy %s', async (_label, count, code, copies) => {
     const outerPid = await start(`${LONG_PATH}\nfor _ in range(${count}): libc.mmap(0, 4096, 1, 1, file, 0)`);
-    const untracked = { outerPid, tid: 0, asleepMs: 0, startTicks: 0, uid: 0 };
+    const untracked = {
+      outerPid,
+      tid: 0,
+      asleepMs: 0,
+      startTicks: readStat(outerPid)?.startTicks ?? 0,
+      uid: 0,
+    };
     const directory = scratchDirectory();
     try {
       const program = join(__dirname, '../../native/build/krg-precopy');
