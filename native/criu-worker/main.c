@@ -22,6 +22,7 @@
  */
 #include "criu-worker/page-images.h"
 #include "criu-worker/scratch.h"
+#include "lib/clock.h"
 #include "lib/criu-worker.h"
 #include "lib/detached-mounts.h"
 #include "lib/errors.h"
@@ -59,6 +60,7 @@ struct worker {
     pid_t pid;
     int pidfd, socket;
     bool request_sent;
+    long long deadline_ms;    /* for the request of a confined CRIU; otherwise 0 */
     int scratch, destination; /* for a confined CRIU; otherwise -1 */
     struct page_images pages;
     const char *skip_source; /* the original value of KRG_SKIP for a confined CRIU; otherwise NULL */
@@ -218,6 +220,7 @@ static bool forward_request(struct worker *worker) {
             kill(worker->pid, SIGKILL);
     } else if (request != NULL && size > 0) {
         worker->request_sent = true;
+        if (worker->scratch >= 0) worker->deadline_ms = now_ms() + CONFINED_TIMEOUT_MS;
         swrk_send(worker->socket, request, size); /* errors are ignored: relay() notices a dead worker */
     } else if (request != NULL || !worker->request_sent) {
         kill(worker->pid, SIGKILL);
@@ -262,10 +265,9 @@ static void relay(struct worker *worker) {
         const struct page_images *pages = &worker->pages;
         pollfds[WAIT_PAGES] = (struct pollfd){.fd = pages->file < 0 ? -1 : pages->pipe, .events = POLLIN};
         pollfds[WAIT_PAGE_REQUEST] = (struct pollfd){.fd = pages->socket, .events = POLLIN};
-        int ready = poll(pollfds, WAIT_COUNT,
-                         worker->scratch >= 0 && worker->request_sent ? CONFINED_TIMEOUT_MS : -1);
-        if (ready == 0) return;
-        if (ready < 0) continue;
+        const long long left_ms = worker->deadline_ms - now_ms();
+        if (worker->deadline_ms != 0 && left_ms <= 0) return;
+        if (poll(pollfds, WAIT_COUNT, worker->deadline_ms == 0 ? -1 : (int)left_ms) <= 0) continue;
         if (pollfds[WAIT_PAGES].revents != 0 || pollfds[WAIT_PAGE_REQUEST].revents != 0)
             receive_page_images(&worker->pages, worker->destination);
         if (pollfds[WAIT_SOCKET].revents != 0 && !forward_response(worker)) pollfds[WAIT_SOCKET].fd = -1;

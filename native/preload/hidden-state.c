@@ -15,8 +15,11 @@
 #include "lib/prctl-options.h"
 #include "preload/injected-calls.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
+
+bool has_found_landlock;
 
 /* The results of a thread's system calls, or -errno. A call that the thread has not made has the result 0. */
 struct answers {
@@ -48,6 +51,8 @@ static unsigned long outsider_pid(void) {
 }
 
 static bool append(const char *name, const struct answers *answers) {
+    /* In a tree of root's, other credentials can cause the same result. */
+    has_found_landlock |= answers->outsider_access == -EPERM && preload_syscall(SYS_getuid, 0, 0, 0, 0) != 0;
     const long flags = O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC;
     const long fd = preload_syscall(SYS_openat, criu_get_image_dir(), (long)name, flags, 0600);
     if (fd < 0) return false;

@@ -189,16 +189,24 @@ int reopen_on_visible_mount(int fd) {
 }
 
 long open_socket_file(int fd) {
-    struct sockaddr_un address = {0};
+    struct sockaddr_un address = {0}, peer;
     socklen_t size = sizeof address - 1;
-    long result = preload_syscall(SYS_getsockname, fd, (long)&address, (long)&size, 0);
-    if (result < 0 || address.sun_path[0] != '/') return -EPERM;
-    result = preload_syscall(SYS_open, (long)address.sun_path, O_PATH | O_CLOEXEC, 0, 0);
+    int type = 0;
+    if (preload_syscall(SYS_getsockname, fd, (long)&address, (long)&size, 0) != 0) return -EPERM;
+    const long file = address.sun_path[0] == '/'
+                          ? preload_syscall(SYS_open, (long)address.sun_path, O_PATH | O_CLOEXEC, 0, 0)
+                          : -EPERM;
+    preload_syscall5(SYS_getsockopt, fd, SOL_SOCKET, SO_TYPE, (long)&type, (long)&(socklen_t){sizeof type});
+    if (file >= 0 || (type == SOCK_DGRAM && file != -ENOENT) ||
+        preload_syscall(SYS_getpeername, fd, (long)&peer, (long)&size, 0) != 0)
+        return file;
     /*
-     * An accepted connection keeps the path of its listener, whose file may be deleted. The agent removes
-     * that path from the image, so any deleted file will do.
+     * An accepted connection keeps the path of its listener, whose file may be deleted or out of reach. The
+     * agent removes that path from the image, so any deleted file will do whose name ends with the path.
      */
-    const bool is_accepted =
-        result == -ENOENT && preload_syscall(SYS_getpeername, fd, (long)&address, (long)&size, 0) == 0;
-    return is_accepted ? preload_syscall(SYS_memfd_create, (long)"socket", MFD_CLOEXEC, 0, 0) : result;
+    char name[1 + sizeof address.sun_path];
+    name[0] = '/';
+    for (size_t i = 0; i < sizeof address.sun_path; i++)
+        ((volatile char *)name)[1 + i] = address.sun_path[i]; /* no memcpy() */
+    return preload_syscall(SYS_memfd_create, (long)name, MFD_CLOEXEC, 0, 0);
 }

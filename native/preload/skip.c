@@ -30,6 +30,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/types.h>
 
@@ -181,7 +182,8 @@ long syscall(long number, ...) {
     /* The kernel may know a stale name of a file on homefs, so ask the file server first, even as root. */
     long result = number == SYS_open_by_handle_at ? open_homefs_handle((int)a[0], (const void *)a[1]) : -1;
     if (result < 0) result = preload_syscall6(number, a);
-    if (result == -EPERM && number == SYS_open_by_handle_at)
+    /* EBADF is the error for a mount that CRIU could open only with O_PATH. */
+    if ((result == -EPERM || result == -EBADF) && number == SYS_open_by_handle_at)
         result = open_listed_handle((int)a[0], (const void *)a[1]);
     if (result == -EPERM && number == SYS_prlimit64 && a[2] == 0)
         result = read_proc_limits(a[0], a[1], (struct limits *)a[3]);
@@ -241,6 +243,8 @@ static void disguise_terminal_stop(siginfo_t *stop) {
         stop->si_signo = SIGSTOP;
 }
 
+static bool was_seize_denied; /* by the latest request */
+
 long ptrace(long request, ...) {
     long a[3], peeked = 0;
     va_list arguments;
@@ -258,6 +262,7 @@ long ptrace(long request, ...) {
     if (request == SEIZE || request == SET_OPTIONS) a[2] |= TRACE_EXEC;
     bool peeks = request >= 1 && request <= LAST_PEEK;
     long result = preload_syscall(SYS_ptrace, request, a[0], a[1], peeks ? (long)&peeked : a[2]);
+    was_seize_denied = request == SEIZE && result == -EPERM;
     if (peeks && result >= 0) {
         errno = 0;
         return peeked;
@@ -270,6 +275,18 @@ long ptrace(long request, ...) {
     /* report EIO, like a kernel that lacks this request */
     if (result == -EACCES && request == GET_FILTER_FLAGS) result = -EIO;
     return preload_set_errno(result);
+}
+
+/*
+ * CRIU attaches to every process in the freezer, including orphans that are not part of the tree. CRIU skips
+ * a process that it may not trace only if /proc/PID/exe is missing. A skipped process of the tree fails the
+ * dump later.
+ */
+EXPORTED int stat64(const char *path, struct stat64 *status) {
+    const long result = preload_syscall(SYS_stat, (long)path, (long)status, 0, 0);
+    const bool is_skipped = result == -EACCES && was_seize_denied;
+    was_seize_denied = false;
+    return (int)preload_set_errno(is_skipped ? -ENOENT : result);
 }
 
 /*

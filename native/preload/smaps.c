@@ -6,6 +6,7 @@
  * The same wrapper sees CRIU open mapped and deleted files through /proc, and applies the fixes for these
  * files.
  */
+#include "preload/hidden-state.h"
 #include "preload/no-libc.h"
 #include "preload/own-files.h"
 #include "preload/skip.h"
@@ -87,15 +88,22 @@ static long open_mapped_path(int dir_fd, const char *name) {
 }
 
 /*
- * CRIU reopens a regular file that still has a name only to read its build ID. For a file that the user may
- * not read, returns a descriptor in which CRIU finds no ID. Returns -EACCES for any other file.
+ * Opens a file that a user's CRIU may not read, as far as the dump needs the file. CRIU copies only deleted
+ * files. In a file that still has a name, CRIU merely looks for a build ID, and finds none in /dev/zero.
  */
-static long open_without_build_id(int dir_fd, const char *name) {
+static long open_after_eacces(int dir_fd, const char *path, int flags) {
     struct stat file;
-    return preload_syscall(SYS_newfstatat, dir_fd, (long)name, (long)&file, 0) == 0 &&
-                   S_ISREG(file.st_mode) && file.st_nlink > 0
-               ? preload_syscall(SYS_open, (long)"/dev/zero", O_RDONLY, 0, 0)
-               : -EACCES;
+    if (preload_syscall(SYS_newfstatat, dir_fd, (long)path, (long)&file, 0) != 0) return -EACCES;
+    const bool is_link = is_map_files_name(path) || is_descriptor_name(path);
+    const bool needs_no_contents =
+        flags == O_RDONLY && file.st_nlink > 0 &&
+        (is_link ? S_ISREG(file.st_mode) : path[0] == '.' && S_ISDIR(file.st_mode));
+    if (!is_link && !needs_no_contents) return -EACCES;
+    if (needs_no_contents && is_descriptor_name(path))
+        return preload_syscall(SYS_open, (long)"/dev/zero", O_RDONLY, 0, 0);
+    const long fd = preload_syscall(SYS_openat, dir_fd, (long)path, O_PATH | O_CLOEXEC, 0);
+    /* In a sandbox, a mapped file must really be opened; see open_mapped_path(). */
+    return needs_no_contents && preload_getenv("KRG_SANDBOX=") == NULL ? fd : reopen_own_file(fd, flags);
 }
 
 int openat64(int dir_fd, const char *path, int flags, ...) {
@@ -104,6 +112,8 @@ int openat64(int dir_fd, const char *path, int flags, ...) {
     va_start(arguments, flags);
     long mode = (flags & (O_CREAT | O_TMPFILE)) != 0 ? va_arg(arguments, int) : 0;
     va_end(arguments);
+    if (has_found_landlock)
+        return (int)preload_set_errno(-EPERM); /* the next file is the parasite's memory */
     const uint32_t image = streamed_image_number(path, flags);
     if (image != 0) return (int)preload_set_errno(open_streamed_image(image));
     long fd = is_smaps(path) && smaps_copy_path(dir_fd, copy)
@@ -112,9 +122,6 @@ int openat64(int dir_fd, const char *path, int flags, ...) {
     if (fd >= 0) return (int)fd;
     if (flags == O_RDONLY && is_map_files_name(path)) fd = open_mapped_path(dir_fd, path);
     if (fd < 0) fd = preload_syscall(SYS_openat, dir_fd, (long)path, flags, mode);
-    if (fd == -EACCES && (is_map_files_name(path) || is_descriptor_name(path)))
-        fd = reopen_own_file(preload_syscall(SYS_openat, dir_fd, (long)path, O_PATH | O_CLOEXEC, 0), flags);
-    if (fd == -EACCES && flags == O_RDONLY && is_descriptor_name(path))
-        fd = open_without_build_id(dir_fd, path);
+    if (fd == -EACCES) fd = open_after_eacces(dir_fd, path, flags);
     return (int)preload_set_errno(fd >= 0 && is_map_files_name(path) ? reopen_on_visible_mount((int)fd) : fd);
 }

@@ -393,6 +393,24 @@ os.execlp("sg", "sg", "krg-scanner", "exec sg $(id -gn ${ATTACKER}) \\"exec /srv
   });
 });
 
+// Through that code, the process could take over CRIU, which is outside the domain.
+test('maps no parasite code into a process in a Landlock domain', async () => {
+  const program =
+    'import mmap, os; area = mmap.mmap(-1, 1 << 28, mmap.MAP_PRIVATE); os.write(1, b"%d\\n" % os.getpid()); os.read(0, 1)';
+  const run = lab.spawn(
+    'n1',
+    ['sh', '-c', `exec ${CONFINE} privileged-landlock ${AS_USER} /usr/bin/python3 -c '${program}'`],
+    { cwd: '/' },
+  );
+  const [pid = ''] = await run.waitForOutput(/^\d+$/m);
+  const readPeak = (): Promise<string> => lab.output('n1', ['grep', 'VmPeak', `/proc/${pid}/status`]);
+  const peak = await readPeak();
+  expect((await shell(`checkpoint ${pid}`)).stderr).toContain('[process-confined]');
+  expect(await readPeak()).toBe(peak);
+  run.stdin.end();
+  expect((await run.result()).code).toBe(0);
+});
+
 test('confines the process that the Landlock probe starts, before the user can trace that process', async () => {
   const probe = join(__dirname, '../../native/build/krg-confinement');
   const { code, stderr } = await shell(`strace -f -e seccomp,setresuid ${probe} landlock ${bystander.pid}`);

@@ -380,6 +380,48 @@ describe('a dump outside a sandbox', () => {
     run.kill();
   });
 
+  test('ignores an orphan that the user may not trace', async () => {
+    const { run, pid } = await startGuest();
+    await migrateTo(lab, pid, 'n1');
+    const orphan =
+      'import ctypes, os, time; ctypes.CDLL(None).prctl(4, 0, 0, 0, 0); print(os.getpid(), flush=True); os.close(1); time.sleep(100)';
+    const orphanPid = await outputOf(run, `setsid -f /usr/bin/python3 -c '${orphan}' </dev/null 2>/dev/null`);
+    const result = await lab.exec('n1', ['checkpoint', String(pid)]);
+    run.stdin.end(`kill ${orphanPid}\n`);
+    expect(result).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  test.each([
+    [
+      'a connection that was accepted at a relative path',
+      `server = socket.create_server('sock', family=socket.AF_UNIX); client = socket.socket(socket.AF_UNIX)
+client.connect('sock'); accepted = server.accept(); server.close()`,
+    ],
+    ['a mapped file that only root can open', 'mapped = mmap.mmap(5, 0, mmap.MAP_PRIVATE)'],
+    ['a watch on a mount that the user cannot list', "libc.inotify_add_watch(libc.inotify_init(), b'.', 2)"],
+  ])('handles %s', async (_title, statements) => {
+    const prepare = `mkdir -p /srv/dump; mount -t tmpfs -o mode=711 none /srv/dump; cd /srv/dump
+      mkdir -m 700 private own; chown ${ATTACKER} own; umask 77; seq 100 >private/file; cd own; exec "$@" 5<../private/file`;
+    const program = `import ctypes, mmap, os, socket; libc = ctypes.CDLL(None)\n${statements}
+print(os.getpid(), flush=True); input()`;
+    const run = lab.spawn('n1', [
+      'sh',
+      '-ec',
+      prepare,
+      'sh',
+      ...setprivFor(ATTACKER),
+      '/usr/bin/python3',
+      '-c',
+      program,
+    ]);
+    const [pid = ''] = await run.waitForOutput(/^\d+$/m);
+    const result = await lab.exec('n1', ['checkpoint', pid]);
+    run.stdin.end('\n');
+    await run.result();
+    await lab.output('n1', ['umount', '-l', '/srv/dump']);
+    expect(result).toMatchObject({ code: 0, stderr: '' });
+  });
+
   test('finds the files of more inotify watches than the preflight examines', async () => {
     const program = `import ctypes, os, tempfile
 libc = ctypes.CDLL(None)

@@ -127,9 +127,11 @@ export async function runDump(
   const readingCalls = readAllThreadCalls(waits); // while CRIU runs, to keep the reads out of the downtime
   const [status, threadCalls] = await Promise.all([dumping, readingCalls]);
   stepTimer.end('dump');
-  if (status !== 0) return dumpRefusal(pid, root.stat.comm, explainFailure(tree.directory, 'dump', status));
   const answers = takeAnswers(tree.directory);
   const confined = dumpedLandlockReason(tree, root, criu.outsider, answers, waits);
+  // The dump ends at the first process in a Landlock domain.
+  if (status !== 0 && confined?.code !== 'process-confined')
+    return dumpRefusal(pid, root.stat.comm, explainFailure(tree.directory, 'dump', status));
   if (confined !== undefined) return confined;
   writePrctlCalls(tree.directory, threadCalls, answers);
   if (isLazy) clearLazyFlags(tree.directory);

@@ -8,7 +8,6 @@ export const CRIU_REQUEST = { dump: 1, restore: 2, singlePreDump: 13 } as const;
 export const CGROUPS_IGNORED = 0;
 /** The criu_pre_dump_mode value that makes CRIU read memory after the processes have resumed. */
 export const PRE_DUMP_MODE_READ = 2;
-/** The criu_pre_dump_mode value that makes CRIU take the pages while the processes are stopped. */
 /** CRIU requires the field `images_dir_fd`. With the value -1, CRIU uses the path in `images_dir` instead. */
 export const NO_DESCRIPTOR = { images_dir_fd: -1 };
 

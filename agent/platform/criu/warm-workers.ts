@@ -2,8 +2,9 @@
 // preflight check, so that CRIU's startup does not add to the time for which the process tree is frozen.
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { isSameOwner, type Owner } from '../../../proto';
+import type { Owner } from '../../../proto';
 import type { Config } from '../config/config';
+import { formatOwner } from './unprivileged-images';
 import { CriuWorker, type SandboxDumpOptions } from './worker';
 import type { Failpoints } from '../daemon/failpoints';
 import type { GuestNamespace } from '../linux/guest-namespace';
@@ -76,8 +77,7 @@ export class WarmWorkers {
     const isReusable =
       warm?.isGuest === isGuest &&
       warm.worker.isUsable &&
-      isSameOwner(owner, warm.worker.owner) &&
-      isSameOwner(warm.worker.owner, owner) &&
+      formatOwner(warm.worker.owner) === formatOwner(owner) &&
       (warm.worker.sandbox?.freezer ?? freezer) === freezer &&
       warm.worker.outsider === this.outsiderOf(root) &&
       !this.context.failpoints.isOverridden('criu-dump');

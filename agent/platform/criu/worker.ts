@@ -10,6 +10,8 @@ import { formatOwner } from './unprivileged-images';
 const LENGTH_BYTES = 4;
 const DONE = 0;
 const FAILED = 1;
+// A user's CRIU can block its worker inside the kernel, for example by holding the lock of a pipe.
+const STOP_TIMEOUT_MS = 10_000;
 
 export interface WorkerOptions {
   readonly nativeDirectory: string;
@@ -48,7 +50,7 @@ export class CriuWorker {
   private readonly program: Promise<Program>;
   private readonly ended: Promise<number | null>;
   private received: Buffer = Buffer.alloc(0);
-  private resolveReply: (status: number) => void = () => undefined;
+  private resolveReply: (status: number | null) => void = () => undefined;
   private hasRequest = false;
   private hasEnded = false;
   private hasSucceeded = false;
@@ -113,11 +115,12 @@ export class CriuWorker {
    * Sends the worker's only request, and kills CRIU after `timeoutMs`.
    *
    * @returns 0 on success, 1 if CRIU reports a failure, or the exit status if CRIU exits without a reply.
-   *   Null means that the worker was killed, did not start, or exited with 0 without reporting success.
+   *   Null means that the worker was killed, is stuck, did not start, or exited with 0 without reporting success.
    */
   async request(encoded: Buffer, timeoutMs: number): Promise<number | null> {
-    const reply = new Promise<number>((resolve) => (this.resolveReply = resolve));
+    const reply = new Promise<number | null>((resolve) => (this.resolveReply = resolve));
     const timer = setTimeout(() => this.stop(), timeoutMs);
+    const lastTimer = setTimeout(() => this.resolveReply(null), timeoutMs + STOP_TIMEOUT_MS);
     this.hasRequest = true;
     this.writeMessage(encoded);
     try {
@@ -126,6 +129,7 @@ export class CriuWorker {
       return status === DONE && !this.hasSucceeded ? null : status;
     } finally {
       clearTimeout(timer);
+      clearTimeout(lastTimer);
     }
   }
 
