@@ -61,14 +61,18 @@ enum { NO_TREE = 0, UNKNOWN_TREE = INT32_MAX };
 #define HOME_ROOT_NAME "home"
 
 /*
- * The reply to a FUSE_LOOKUP of a directory that is on another file system than its parent. The remote end
- * mounts that file system (remote/mounter.h).
+ * The reply to a FUSE_LOOKUP of a directory that is on another file system than its parent, or has other
+ * MIRRORED_ATTRIBUTES. The remote end mounts that directory (remote/mounter.h).
  */
 struct mount_entry {
     struct fuse_entry_out entry;
     uint64_t device; /* st_dev on the home node, or ROOT_DEVICE for the file system of the home's / */
-    uint64_t directory_generation; /* of the parent */
+    uint32_t directory_generation; /* of the parent */
+    uint32_t attributes;           /* a subset of MIRRORED_ATTRIBUTES */
 };
+/* The values of MOUNT_ATTR_NOEXEC and MOUNT_ATTR_NOSYMFOLLOW. */
+enum { MIRRORED_NOEXEC = 0x8, MIRRORED_NOSYMFOLLOW = 0x200000 };
+enum { MIRRORED_ATTRIBUTES = MIRRORED_NOEXEC | MIRRORED_NOSYMFOLLOW };
 enum { ROOT_DEVICE = 0 };
 
 /*

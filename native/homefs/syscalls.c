@@ -75,6 +75,7 @@ static const struct syscall_rule MOUNTER_RULES[] = {
     ALLOW(recvmsg), ALLOW(sendmsg), ALLOW(dup), ALLOW(dup2), ALLOW(setresuid), ALLOW_IF(setns, 1, CLONE_NEWNS),
     ALLOW(openat), ALLOW(openat2), ALLOW(open_by_handle_at), ALLOW(statx), ALLOW(readlinkat), ALLOW(mkdirat),
     ALLOW(fchdir), ALLOW(fsopen), ALLOW(fspick), ALLOW(fsconfig), ALLOW(fsmount), ALLOW(open_tree), ALLOW(move_mount),
+    ALLOW(mount_setattr),
     /* The last MAPPED_MOUNTER_RULE_COUNT rules are for remote/user-namespace.c. */
     ALLOW_IF(clone, 0, CLONE_FILES), ALLOW_IF(setns, 1, CLONE_NEWUSER), ALLOW_IF(unshare, 0, CLONE_NEWNS),
     ALLOW(dup3), ALLOW(wait4),

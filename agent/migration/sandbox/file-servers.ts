@@ -991,9 +991,16 @@ function formatServerKey({
   return `${target}.${tenure} ${user} ${confinedTree === undefined ? network : `${network}-${confinedTree}`}`;
 }
 
+// The digest includes the mount options, because a remount does not propagate to a server's mount namespace.
 function mountTableDigest(): string {
+  const all = readMounts('self');
+  const visible = visibleMounts(all);
+  const served = new Set(['/dev/shm', ...visible.map(({ path }) => path)]);
+  const options = [...all.values()].flatMap(({ path, restrictions }) =>
+    restrictions !== undefined && served.has(path) ? [path, restrictions] : [],
+  );
   return createHash('sha256')
-    .update(JSON.stringify([visibleMounts(readMounts('self')), servedRunPaths()]))
+    .update(JSON.stringify([visible, options, servedRunPaths()]))
     .digest('base64');
 }
 

@@ -9,6 +9,7 @@
 #include "homefs/home/mask-mounts.h"
 #include "homefs/home/mount-shields.h"
 #include "homefs/home/mount-table.h"
+#include "homefs/home/proc-path.h"
 #include "homefs/mounts.h"
 #include "lib/errors.h"
 
@@ -21,6 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statfs.h>
+#include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
@@ -86,16 +88,58 @@ int open_child(int fd, uint32_t directory, const char *name, bool is_for_listing
     return has_type(child, PROC_SUPER_MAGIC) ? (close(child), -EACCES) : child;
 }
 
-int finish_lookup(struct request *request) {
+static uint32_t mirrored_attributes_of(int fd) {
+    enum { NO_SYMLINKS = 0x2000 }; /* ST_NOSYMFOLLOW, which older headers lack */
+    struct statfs system;
+    if (fstatfs(fd, &system) != 0) return 0;
+    return ((system.f_flags & ST_NOEXEC) != 0 ? MIRRORED_NOEXEC : 0) |
+           ((system.f_flags & NO_SYMLINKS) != 0 ? MIRRORED_NOSYMFOLLOW : 0);
+}
+
+static bool is_mount_point(int directory, const char *name) {
+    struct statx file = {0};
+    statx(directory, name, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_STATX_DONT_SYNC, 0, &file);
+    return (file.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+}
+
+static const char *mount_point_of(const struct mount_line *line) {
+    return strrchr(line->place, ' ') + 1;
+}
+
+static struct mount_table initial; /* empty in a restricted server, which follows no mounts */
+
+/*
+ * Whether the mount point `fd` is newer than this worker. The remote kernel may then have cached the
+ * directory under the same name, and would treat the directory as deleted if a stub took that name.
+ */
+static bool is_late_mount(int fd) {
+    char path[PATH_MAX] = "", listed[4 * PATH_MAX];
+    if (initial.count == 0 || readlink(proc_path(fd), path, sizeof path - 1) < 0) return false;
+    for (size_t i = 0; i < initial.count; i++) {
+        snprintf(listed, sizeof listed, "%s", mount_point_of(&initial.lines[i]));
+        unescape_mount_path(listed);
+        if (strcmp(listed, path) == 0) return false;
+    }
+    return true;
+}
+
+int finish_lookup(struct request *request, int fd) {
     struct mount_entry *out = (void *)request->reply->body;
     uint32_t directory = (uint32_t)request->in.nodeid;
     uint64_t dev = device_of(out->entry.nodeid), parent_dev = device_of(directory);
     struct stat root;
     /* The exports of a restricted server are mounts, but a program must be able to remove them. */
-    if (!S_ISDIR(out->entry.attr.mode) || dev == parent_dev || is_skeleton_device(dev) ||
-        is_skeleton_device(parent_dev) || is_node_local_mask(dev) ||
+    if (!S_ISDIR(out->entry.attr.mode) || (dev == parent_dev && !is_mount_point(fd, request->name)) ||
+        is_skeleton_device(dev) || is_skeleton_device(parent_dev) || is_node_local_mask(dev) ||
         fstat(home_root_descriptor(), &root) != 0)
         return (int)sizeof out->entry;
+    /* The node's own descriptor may belong to another mount of the same directory. */
+    int child = openat(fd, request->name, PATH_FLAGS);
+    out->attributes = mirrored_attributes_of(child);
+    bool needs_mount =
+        dev != parent_dev || (out->attributes != mirrored_attributes_of(fd) && !is_late_mount(child));
+    if (child >= 0) close(child);
+    if (!needs_mount) return (int)sizeof out->entry;
     out->device = dev == root.st_dev ? ROOT_DEVICE : dev;
     out->directory_generation = generation_of_node(directory);
     return (int)sizeof *out;
@@ -147,10 +191,6 @@ static uint32_t find_directory(char *path) {
     for (char *name = strtok_r(path, "/", &rest); id != 0 && name != NULL; name = strtok_r(NULL, "/", &rest))
         if (find_named_nodes(id, name, &id, 1) == 0) return 0;
     return id;
-}
-
-static const char *mount_point_of(const struct mount_line *line) {
-    return strrchr(line->place, ' ') + 1;
 }
 
 static bool has_mount_point(const struct mount_table *table, const char *mount_point) {
@@ -257,6 +297,7 @@ static struct mount_table known;
 void init_mount_watch(void) {
     if ((table_fd = open_mount_table()) < 0) die(EXIT_REFUSED, "cannot read the mount table: %m");
     known = read_mount_table(table_fd);
+    initial = read_mount_table(table_fd);
 }
 
 bool has_mount_table_changed(void) {

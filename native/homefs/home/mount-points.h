@@ -17,9 +17,9 @@ int open_child(int fd, uint32_t directory, const char *name, bool is_for_listing
 
 /*
  * Completes the reply to FUSE_LOOKUP, whose body holds an entry. Returns the length of the body, which is a
- * struct mount_entry if the name leads to another file system.
+ * struct mount_entry if the name needs a mount on the remote node. `fd` is the searched directory.
  */
-int finish_lookup(struct request *request);
+int finish_lookup(struct request *request, int fd);
 
 /* Answers the mounter's lookup of a decimal node ID in the FUSE root. */
 int look_up_by_number(struct request *request);

@@ -57,7 +57,7 @@ int do_lookup(struct request *request) {
     int directory = pin_node(request->in.nodeid);
     if (directory < 0) return directory;
     int result = reply_with_entry(request, directory);
-    if (result > 0) result = open_found_file(request) ?: finish_lookup(request);
+    if (result > 0) result = open_found_file(request) ?: finish_lookup(request, directory);
     unpin_node(request->in.nodeid);
     return result;
 }

@@ -85,6 +85,7 @@ bool reply_after_mounting(const struct fuse_in_header *in, uint64_t kernel_uniqu
         .directory = in->nodeid,
         .directory_generation = found.directory_generation,
         .device = found.device,
+        .attributes = found.attributes,
         /* The attributes are never valid, so that any use of an uncovered stub fails with ESTALE. */
         .entry = {.nodeid = stub_for(in->nodeid, (const char *)(in + 1), found.entry.nodeid),
                   .generation = found.entry.generation,

@@ -220,7 +220,10 @@ static bool lacks_mount(uint32_t parent, const struct mounter_message *request) 
 }
 
 /* Mounts the directory `root` of `connection` on the stub, inside the mount `parent`. Returns 0 or -errno. */
-static int attach_to_stub(uint32_t parent, uint32_t connection, int root, const struct fuse_entry_out *stub) {
+static int attach_to_stub(uint32_t parent, uint32_t connection, int root,
+                          const struct mounter_message *request) {
+    const struct fuse_entry_out *stub = &request->entry;
+    const uint64_t attributes = request->attributes & MIRRORED_ATTRIBUTES;
     struct mount *slot = mounts + 1;
     while (slot < mounts + MAX_MOUNTS && slot->is_used) slot++;
     if (slot == mounts + MAX_MOUNTS) return -ENFILE;
@@ -228,7 +231,8 @@ static int attach_to_stub(uint32_t parent, uint32_t connection, int root, const 
     int mount = clone_mount(root, "", false), error = errno;
     enter_namespace(sandbox_namespace);
     if (mount < 0) return -error;
-    int mount_point = open_cached(mounts[parent].fd, stub->nodeid, stub->generation);
+    const bool is_ready = attributes == 0 || restrict_mount(mount, attributes, false);
+    int mount_point = is_ready ? open_cached(mounts[parent].fd, stub->nodeid, stub->generation) : -1;
     if (mount_point < 0 || !attach_mount(dup(mount), mount_point)) {
         error = errno;
         close(mount);
@@ -247,7 +251,7 @@ static int mount_everywhere(uint32_t connection, const struct mounter_message *r
     enter_namespace(sandbox_namespace);
     release_detached(entry->nodeid);
     for (uint32_t parent = 0; error == 0 && parent < MAX_MOUNTS; parent++)
-        if (lacks_mount(parent, request)) error = attach_to_stub(parent, connection, root, entry);
+        if (lacks_mount(parent, request)) error = attach_to_stub(parent, connection, root, request);
     close(stub);
     close(root);
     return error;

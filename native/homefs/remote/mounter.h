@@ -23,7 +23,7 @@ struct mounter_message {
     uint64_t unique;     /* of the kernel's lookup request, which waits for the mount */
     uint64_t directory;  /* the node ID of the mount point's parent */
     uint64_t directory_generation;
-    uint64_t device;             /* see struct mount_entry */
+    uint64_t device, attributes; /* see struct mount_entry */
     struct fuse_entry_out entry; /* of the stub */
 };
 

@@ -670,6 +670,35 @@ test('keeps a file system busy while a remote program writes to it, and a remova
   expect((await run.result()).code).toBe(0);
 });
 
+test('enforces the mount options noexec and nosymfollow as at home, also after a remount', async () => {
+  const top = `${HOME}/options`;
+  const probe = `for d in disk disk/open self plain alias; do (cd $d; echo $(/bin/pwd | cut -d/ -f5-) $(./echo executed
+    /lib64/ld-linux-x86-64.so.2 ./echo mapped; test -e link && echo followed) $(readlink link)); done 2>/dev/null`;
+  const run = async (): Promise<string> =>
+    (await runAsAlice('options', `krgrun --node n2 sh -c '${probe}'`).result()).stdout;
+  await runAsRoot(`mkdir -p ${top}; cd ${top}; mkdir disk self plain alias
+    mount -t tmpfs -o noexec,nosymfollow disk disk; mkdir disk/open
+    for d in disk disk/open self plain; do cp /bin/echo $d; ln -s echo $d/link; done
+    mount --bind disk/open disk/open; mount -o remount,bind,exec disk/open
+    mount --bind -o noexec self self; mount --bind -o noexec plain alias`);
+  try {
+    // The bind mounts need a new file server, which starts once the guests of earlier tests are gone.
+    const first = await eventually(run, (output) => output.includes('self followed'));
+    expect(first.split('\n')).toEqual([
+      'disk echo',
+      'disk/open executed mapped echo',
+      'self followed echo',
+      'plain executed mapped followed echo',
+      'alias followed echo',
+      '',
+    ]);
+    await runAsRoot(`mount -o remount,exec ${top}/disk`);
+    await eventually(run, (output) => output.startsWith('disk executed mapped echo\n'));
+  } finally {
+    await runAsRoot(`cd ${top}; umount -l disk self alias`);
+  }
+});
+
 test("is neither stalled nor misled by changes of another user's mounts", async () => {
   const top = `${HOME}/misled`;
   const loop = 'echo started; while read line; do echo $line $(readlink /proc/$$/cwd); done';

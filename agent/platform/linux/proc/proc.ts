@@ -461,6 +461,8 @@ export interface Mount {
   readonly root: string;
   /** major:minor */
   readonly device: string;
+  /** The options that homefs mirrors, `noexec` and `nosymfollow`. Undefined if the mount has neither. */
+  readonly restrictions?: string | undefined;
 }
 
 // A migration reads the same table several times, also while the tree is frozen, and parsing is the slow part.
@@ -485,11 +487,12 @@ export function lastMountTableBytes(): number {
 
 /** Parses the text of a mountinfo file into a map by mount ID. */
 export function parseMounts(text: string): Map<number, Mount> {
-  const line = /(?<=^|\n)(\d+) (\d+) (\S+) ([^ ]+) ([^ ]+) [^\n]*? - ([^ ]+) ([^ ]*) /g;
+  const line = /(?<=^|\n)(\d+) (\d+) (\S+) ([^ ]+) ([^ ]+) ([^\n]*?) - ([^ ]+) ([^ ]*) /g;
   return new Map(
     [...text.matchAll(line)].map(([, id, parent, device = '', ...names]) => {
-      const [root = '', path = '', type = '', source = ''] = names.map(unescapeOctal);
-      return [Number(id), { parent: Number(parent), path, type, source, root, device }];
+      const [root = '', path = '', options = '', type = '', source = ''] = names.map(unescapeOctal);
+      const restrictions = options.match(/noexec|nosymfollow/g)?.join();
+      return [Number(id), { parent: Number(parent), path, type, source, root, device, restrictions }];
     }),
   );
 }
