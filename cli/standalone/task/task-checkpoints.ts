@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import {
   closeSync,
+  constants,
   existsSync,
   fsyncSync,
   mkdirSync,
@@ -32,13 +33,20 @@ export class TaskCheckpoints {
    * set, an existing checkpoint causes a refusal, so that the checkpoint is not overwritten by accident.
    */
   static open(directory: string, file: string, isRestart: boolean): Result<TaskCheckpoints> {
-    const path = join(directory, `${file}.checkpoint`);
+    const name = `${file}.checkpoint`;
     try {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
-      if (!isPrivate(directory, 0o022)) return refuse('task-directory-unsafe', { directory });
-      if (!isRestart && existsSync(path)) return refuse('task-checkpoint-exists', { path });
-      const key = loadOrCreateKey(directory);
-      return key.ok ? ok(new TaskCheckpoints(directory, path, key.value)) : key;
+      // The owner of a parent can replace the directory, so the check and every later access use one
+      // descriptor, which stays open until krgrun exits.
+      const pinned = `/proc/self/fd/${openSync(directory, constants.O_DIRECTORY)}`;
+      const path = join(pinned, name);
+      if (!isPrivate(pinned, 0o022)) return refuse('task-directory-unsafe', { directory });
+      if (!isRestart && existsSync(path))
+        return refuse('task-checkpoint-exists', { path: join(directory, name) });
+      const key = loadOrCreateKey(join(pinned, 'key'));
+      return key === undefined
+        ? refuse('task-key-invalid', { path: join(directory, 'key'), bytes: KEY_BYTES })
+        : ok(new TaskCheckpoints(pinned, path, key));
     } catch (error) {
       return refuse('task-directory-unusable', { directory, error: (error as Error).message });
     }
@@ -67,16 +75,14 @@ export class TaskCheckpoints {
   }
 }
 
-function loadOrCreateKey(directory: string): Result<Buffer> {
-  const path = join(directory, 'key');
+/** Returns undefined if the key has the wrong size or is not private. */
+function loadOrCreateKey(path: string): Buffer | undefined {
   if (!existsSync(path)) {
     write(`${path}.new`, [randomBytes(KEY_BYTES)]);
     renameSync(`${path}.new`, path);
   }
   const key = readFileSync(path);
-  if (key.length !== KEY_BYTES || !isPrivate(path, 0o077))
-    return refuse('task-key-invalid', { path, bytes: KEY_BYTES });
-  return ok(key);
+  return key.length === KEY_BYTES && isPrivate(path, 0o077) ? key : undefined;
 }
 
 /** Returns whether the current user owns `path` and none of `forbiddenModeBits` is set. */

@@ -1,6 +1,17 @@
 // Tests the checkpoint files that krgrun writes for a task. A task is a JavaScript program that declares its
 // own state, so that krg can checkpoint and migrate the program without CRIU.
-import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TaskCheckpoints } from '../../../../../cli/standalone/task/task-checkpoints';
@@ -59,4 +70,16 @@ test('rejects a group-writable directory, a group-readable key and a key of the 
   writeFileSync(join(directory, 'key'), '');
   chmodSync(join(directory, 'key'), 0o600);
   expect(refusalMessage(true)).toMatch(refusalText('task-key-invalid', '32 bytes'));
+});
+
+test('keeps using the checked directory after another directory has taken its path', () => {
+  const store = openStore();
+  const [moved, precious] = [join(scratch, 'moved'), join(scratch, 'precious')];
+  writeFileSync(precious, 'intact');
+  renameSync(directory, moved);
+  mkdirSync(directory);
+  symlinkSync(precious, join(directory, 'count.ts.checkpoint.new'));
+  store.save([Buffer.from('state')]);
+  expect(readFileSync(precious, 'utf8')).toBe('intact');
+  expect(readFileSync(join(moved, 'count.ts.checkpoint'), 'utf8')).toBe('state');
 });
