@@ -23,7 +23,7 @@ export async function copyImages(
   const images = await makeDecompressedCopy(directory);
   const refusal = await removeCopyOnError(images, async () => {
     changeImage(images, 'pstree.img', renumberExternalLeaders);
-    const failureReason = await renameGhosts(images, user);
+    const failureReason = await renameGhosts(images, user, 'local');
     if (failureReason === undefined && user !== 'root') prepareImagesForUser(images, user);
     return failureReason;
   });

@@ -1,6 +1,6 @@
 /*
  * Recognizes the names of ghosts, CRIU's term for deleted files that are still open. A restore recreates each
- * ghost as krg-NONCE-ghosts/krg-NONCE-ID in a temporary directory (agent/platform/criu/image-ghosts.ts).
+ * ghost as krg-NONCE-ghosts/krg-NONCE-ID (agent/platform/criu/image-ghosts.ts).
  * Also part of krg-ctty.so, and therefore calls no function of the C library.
  */
 #pragma once

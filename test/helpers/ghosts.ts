@@ -1,7 +1,8 @@
 // A victim and an attacker for the tests of ghosts, CRIU's term for deleted files that are still open. A restore
-// recreates each ghost in a temporary directory.
+// recreates each ghost under a new path.
 import { setprivFor } from './attacker';
 import type { Lab } from './lab';
+import type { TestProcess } from './running';
 import { PYTHON } from './sandbox';
 
 const WATCHER_UID = 51_077;
@@ -20,7 +21,7 @@ shared = mmap.mmap(files[3].fileno(), 6)
 os.mkdir('directory')
 fds = [os.open('directory', 0), *(file.fileno() for file in files)]
 os.rmdir('directory')
-for fd in fds: os.fchmod(fd, 0o777)
+for fd in fds: os.fchmod(fd, 0o777 if fd in fds[:2] else 0o666)
 state = lambda: [os.fstat(fd).st_mode for fd in fds] + [os.pread(fd, 6, 0) for fd in fds[1:]] + [shared[:]]
 before = state(); print('pid', os.getpid()); input()
 print('unchanged' if state() == before else state())`,
@@ -58,4 +59,27 @@ export async function watchForGhosts(lab: Lab, victimUid: number): Promise<() =>
     watcher.stdin.end();
     return JSON.parse((await watcher.waitForOutput(/^\{.*\}$/m))[0]) as unknown;
   };
+}
+
+const LIST_OPEN_ANCESTORS = `import os, pathlib, sys
+is_open = lambda file: file.st_mode & 0o022 or file.st_uid not in (0, os.getuid())
+print('pid', os.getpid())
+for line in sys.stdin:
+    ancestors = pathlib.Path(os.readlink('/proc/self/exe')).parents
+    print(line.strip(), [str(path) for path in ancestors if path.exists() and is_open(path.stat())])`;
+
+/**
+ * Starts a program at `path` on n1, and then replaces the file. The program echoes each line of input, followed by
+ * the list of its executable's ancestors in which another user can create files.
+ */
+export async function startUpgradedProgram(
+  lab: Lab,
+  uid: number,
+  path: string,
+): Promise<{ running: TestProcess; pid: number }> {
+  await lab.output('n1', ['install', PYTHON, path]);
+  const running = lab.spawn('n1', [...setprivFor(uid), path, '-uc', LIST_OPEN_ANCESTORS], { cwd: '/' });
+  const pid = Number((await running.waitForOutput(/^pid (\d+)\n/))[1]);
+  await lab.output('n1', ['install', '/bin/true', path]);
+  return { running, pid };
 }

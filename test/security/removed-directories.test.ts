@@ -5,7 +5,7 @@
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
-import { HOLD_GHOSTS, watchForGhosts } from '../helpers/ghosts';
+import { HOLD_GHOSTS, startUpgradedProgram, watchForGhosts } from '../helpers/ghosts';
 import type { Lab } from '../helpers/lab';
 import { migrateTo, scratchDirectory, locateProcess, tryMigrate } from '../helpers/migration';
 import { refusalLike } from '../helpers/refusal-matchers';
@@ -135,4 +135,22 @@ test("does not make another user's deleted setuid file a setuid program of the t
   await lab.output('n1', ['sh', '-c', `rm ${path}; migrate ${pid} n2`]);
   running.stdin.end('\n');
   expect((await running.result()).stdout).toBe(`${pid}\n${ATTACKER} 755\n`);
+});
+
+test.each([
+  ['a user', ATTACKER],
+  ['root', 0],
+])('lets no other user take the path of an upgraded executable of %s', async (_title, uid) => {
+  const { running, pid } = await startUpgradedProgram(lab, uid, join(scratch.path, `upgraded-${uid}`));
+  await lab.output('n1', ['checkpoint', String(pid)]);
+  for (const node of ['n2', 'n1']) {
+    await migrateTo(lab, pid, node);
+    running.stdin.write(`${node}\n`);
+    expect((await running.waitForOutput(new RegExp(`^${node} (.*)\n`, 'm')))[1]).toBe('[]');
+  }
+  running.stdin.end();
+  await running.result();
+  expect((await lab.exec('n1', ['restart', String(pid)], { stdin: 'restart\n' })).stdout).toContain(
+    'restart []',
+  );
 });

@@ -15,6 +15,7 @@ import { refusal, RefusalError, refuse } from '../../../proto/errors';
 import { isSameHolder, tenureOf } from '../../cluster/rpc/member-names';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Config } from '../../platform/config/config';
+import { makeGhostDirectory } from '../../platform/criu/ghost-directory';
 import {
   allowsFailover,
   RecordStore,
@@ -263,7 +264,12 @@ export class FileServers {
     return this.borrow(await this.serverFor(this.serverKeyOf(borrower)), borrower);
   }
 
-  private async borrow(server: RunningServer, { pid, files, taint }: Borrower): Promise<BorrowedServer> {
+  private async borrow(
+    server: RunningServer,
+    { pid, user, files, taint }: Borrower,
+  ): Promise<BorrowedServer> {
+    // Without the directory, only the restore of a tree with deleted files fails.
+    if (server.exportedPaths === undefined) attempt(() => makeGhostDirectory(user));
     const unpin = pin(server);
     const exportedPaths = await this.exportPaths(server, files, taint?.exportedPaths).catch(
       (error: unknown) => {

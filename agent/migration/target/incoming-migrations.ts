@@ -293,6 +293,7 @@ export class IncomingMigrations {
     const plan = {
       ...{ pid, generation, migrationId, directory, description, owner, program: undefined },
       ...{ clockOffsets, sandbox, fileServerNode, isFromUntrusted: sandbox?.isConfined === true },
+      isOnUntrusted: this.agent.peers.self.isUntrusted === true,
     };
     if (program.length > 0) {
       const expected = {

@@ -2,7 +2,7 @@
 // minutes to parse, so the images of a tainted tree are edited in a worker thread unless they are small.
 import { join } from 'node:path';
 import type { Refusal } from '../../../proto';
-import { renameGhosts } from '../../platform/criu/image-ghosts';
+import { renameGhosts, type FileView } from '../../platform/criu/image-ghosts';
 import { markPrograms } from '../../platform/criu/image-programs';
 import { joinShimSession } from '../../platform/criu/image-sessions';
 import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
@@ -37,7 +37,7 @@ export type PreparedImages = { readonly start: Uint8Array } | { readonly refusal
 export async function editImages({ plan, isLazy }: ImageJob): Promise<PreparedImages> {
   const { description, directory, owner } = plan;
   const user = owner.kind === 'user' ? owner.credentials : 'root';
-  const refusal = await renameGhosts(directory, user);
+  const refusal = await renameGhosts(directory, user, fileViewOf(plan));
   if (refusal !== undefined) return { refusal };
   if (description.shimPid > 0 && !description.keepsSession) joinShimSession(directory, description.shimPid);
   const start = startPayload(plan, isLazy);
@@ -64,6 +64,11 @@ export function prepareImages(
   const whyCanceled = (): Error | undefined =>
     isAborted() ? new Error('the migration was aborted') : undefined;
   return workers.run(source, { build: () => job, calls: {}, whyCanceled });
+}
+
+function fileViewOf({ sandbox, isOnUntrusted }: ShimPlan): FileView {
+  if (sandbox?.hasFiles !== true) return 'local';
+  return sandbox.isConfined === true || isOnUntrusted === true ? 'restricted' : 'served';
 }
 
 function areImagesSmall(directory: string): boolean {

@@ -73,6 +73,8 @@ export interface ShimPlan {
    * The tree has run on an untrusted node, so root must not grant any privileges based on their contents.
    */
   readonly isFromUntrusted?: boolean;
+  /** This node is untrusted, so the file server is restricted even if the tree is not yet tainted. */
+  readonly isOnUntrusted?: boolean;
   /** The files that root opens on the tree's behalf. Known once the images have arrived. */
   readonly handedFiles?: readonly InheritedFile[];
 }

@@ -10,6 +10,7 @@ import { pipeline } from 'node:stream/promises';
 import { hasFreeSpaceMargin } from '../daemon/private-directory';
 import type { FileUser } from '../linux/proc/credentials';
 import type { FoundFile } from '../native/user-files';
+import { ghostDirectoryOf, makeGhostDirectory } from './ghost-directory';
 import {
   bytesIn,
   changeEntries,
@@ -38,11 +39,16 @@ const HEAD_BYTES = 8192; // covers the entry, which holds at most a path
 const S_IFMT = 0o170000;
 const S_IFREG = 0o100000;
 const SET_ID_BITS = 0o6000;
+const EXECUTE_BITS = 0o111;
 
-// In a sticky directory, any user can create files but cannot replace the files of other users. A ghost from
-// one of these directories is recreated below the same directory, so a file from /dev/shm stays in memory.
-const STICKY_DIRECTORIES = ['/dev/shm/', '/tmp/', '/var/tmp/'];
-const FALLBACK_DIRECTORY = '/var/tmp/';
+// A data file that lay directly in a temporary directory never had a protected path. Its ghost stays below that
+// directory, also in later restores, so a file from /dev/shm stays in memory.
+const TEMP_FILE_PATTERN = /^(\/(?:dev\/shm|tmp|var\/tmp)\/)(?:krg-[0-9a-f]{16}-ghosts\/)?[^/]+$/;
+// A tainted tree has no access to its user's ghost directory, and sees only its own files in this directory.
+const TAINTED_DIRECTORY = '/var/tmp/';
+
+/** The files that a restored tree sees: this node's, a file server's, or a restricted file server's. */
+export type FileView = 'local' | 'served' | 'restricted';
 
 /**
  * Renames the ghosts in images that are about to be restored, and makes `user` their owner. `user` is null
@@ -51,14 +57,20 @@ const FALLBACK_DIRECTORY = '/var/tmp/';
  * @returns a refusal if the user may not read a ghost's contents. An open descriptor does not prove read
  *   access, because any user can open any file with O_PATH.
  */
-export async function renameGhosts(directory: string, user: FileUser | 'root'): Promise<Refusal | undefined> {
+export async function renameGhosts(
+  directory: string,
+  user: FileUser | 'root',
+  view: FileView,
+): Promise<Refusal | undefined> {
   const remaps = join(directory, REMAPS);
   const ghosts = existsSync(remaps) ? ghostsIn(readImage(remaps)) : new NumberMap<number>([]);
   if (ghosts.size === 0) return undefined;
   for (const [file, ghost] of ghosts)
     if (user !== 'root' && !(await chownGhost(user, join(directory, `ghost-file-${ghost.toString(16)}.img`))))
       return unreadableReason(nameOf(file, readImage(join(directory, FILES))));
-  changeImage(directory, FILES, (image) => withNewNames(image, ghosts));
+  if (view === 'local') makeGhostDirectory(user); // otherwise the file server's node has created the directory
+  const parent = view === 'restricted' ? TAINTED_DIRECTORY : ghostDirectoryOf(user);
+  changeImage(directory, FILES, (image) => withNewNames(image, ghosts, parent));
   return undefined;
 }
 
@@ -92,14 +104,12 @@ export function ghostsIn(remaps: Buffer): NumberMap<number> {
 }
 
 /**
- * Returns files.img with each ghost renamed to `krg-NONCE-ghosts/krg-NONCE-GHOST` in a sticky directory.
- * native/lib/ghost-name.h recognizes these names. Each sticky directory gets its own nonce, because every user can
- * read a nonce as soon as its directory exists.
+ * Returns files.img with each ghost renamed to `krg-NONCE-ghosts/krg-NONCE-GHOST` in `parent` or in its
+ * temporary directory. native/lib/ghost-name.h recognizes these names. Each directory gets its own nonce, because
+ * every user can read a nonce in a temporary directory.
  */
-export function withNewNames(image: Buffer, ghosts: Pick<NumberMap<number>, 'get'>): Buffer {
-  const prefixes = new Map(
-    STICKY_DIRECTORIES.map((directory) => [directory, `krg-${randomBytes(8).toString('hex')}`]),
-  );
+export function withNewNames(image: Buffer, ghosts: Pick<NumberMap<number>, 'get'>, parent: string): Buffer {
+  const prefixes = new Map<string, string>();
   // All hard links of a ghost get one path. CRIU would create a missing directory for a second path itself.
   const directoryBySuffix = new Map<string, string>();
   return changeEntries(image, (entry) =>
@@ -107,9 +117,10 @@ export function withNewNames(image: Buffer, ghosts: Pick<NumberMap<number>, 'get
       const ghost = ghosts.get(numberIn(file, REG.id) ?? 0);
       if (ghost === undefined) return file;
       const suffix = `-${ghost}`;
-      const directory = directoryBySuffix.get(suffix) ?? stickyDirectoryOf(pathIn(file, REG.name));
+      const directory = directoryBySuffix.get(suffix) ?? tempDirectoryOf(file) ?? parent;
       directoryBySuffix.set(suffix, directory);
-      const prefix = prefixes.get(directory);
+      const prefix = prefixes.get(directory) ?? `krg-${randomBytes(8).toString('hex')}`;
+      prefixes.set(directory, prefix);
       const name = Buffer.from(`${directory}${prefix}-ghosts/${prefix}${suffix}`);
       const changes = new Map<number, Buffer | undefined>([[REG.name, name]]);
       // CRIU would compare this mode with the ghost's, from which `chownGhost` may have removed the bits.
@@ -119,8 +130,9 @@ export function withNewNames(image: Buffer, ghosts: Pick<NumberMap<number>, 'get
   );
 }
 
-function stickyDirectoryOf(path: string): string {
-  return STICKY_DIRECTORIES.find((candidate) => path.startsWith(candidate)) ?? FALLBACK_DIRECTORY;
+function tempDirectoryOf(file: Buffer): string | undefined {
+  const isDataFile = ((numberIn(file, REG.mode) ?? 0) & EXECUTE_BITS) === 0;
+  return isDataFile ? TEMP_FILE_PATTERN.exec(pathIn(file, REG.name))?.[1] : undefined;
 }
 
 /** The refusal for a process that holds a deleted file which its user may not read. */

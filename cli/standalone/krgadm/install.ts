@@ -40,6 +40,7 @@ const CRIU_PARENT = '/opt/krg';
 const INTERRUPTED = 130;
 const PRESERVED_DIRS = ['/etc/krg', '/var/lib/krg'];
 const JOBS = '/var/lib/krg/jobs';
+const GHOSTS = '/var/lib/krg-deleted'; // see agent/platform/criu/ghost-directory.ts
 const RUN = '/run/krg';
 /**
  * The subdirectories of /run/krg/state whose records belong to process trees that still depend on this node's
@@ -133,7 +134,7 @@ async function uninstallUnder(root: string, options: UninstallOptions, terminal:
   if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
   const keptKey = await findKeyToKeep(root, options, terminal);
   if (root === '/') stopService({ permanently: true });
-  for (const path of [CRIU, RUN, ...(options.purge === true ? PRESERVED_DIRS : [])])
+  for (const path of [CRIU, RUN, GHOSTS, ...(options.purge === true ? PRESERVED_DIRS : [])])
     removeExcept(underRoot(root, path), keptKey);
   removeFiles(root, installed.value);
   if (root === '/' && hasSystemd()) runIgnoringErrors('systemctl', ['daemon-reload']);

@@ -99,7 +99,7 @@ const OPERATIONS: readonly ((image: Buffer) => unknown)[] = [
   (image) => withoutForeignSessions(image, ONE),
   (image) => withNamedFiles(image, new Map([['file[1]', '/named']])),
   (image) => withoutSizes(image, false),
-  (image) => withNewNames(image, new Map([[1, 1]])),
+  (image) => withNewNames(image, new Map([[1, 1]]), '/var/tmp/'),
   (image) => withFileLocks(image, (pid) => pid === 1, [LOCK, LOCK]),
   (image) => namedPipes(image, new Set(['file[1]'])),
   (image) => withRenamedPipes(image, PIPES as never),

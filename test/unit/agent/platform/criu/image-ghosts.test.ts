@@ -72,30 +72,31 @@ const readNames = (): string[] =>
 const readGhost = (id: string): Buffer => readFileSync(join(directory, `ghost-file-${id}.img`));
 
 test('gives each ghost an unpredictable name in a directory where other users cannot replace it', async () => {
-  writeImages(['/home/a/kept', '/home/a/dir', '/dev/shm/x', '/tmp/a/b'], [0, 0, 0o040777]);
-  expect(await renameGhosts(directory, 'root')).toBeUndefined();
+  writeImages(['/home/a/kept', '/tmp/private/x', '/dev/shm/x', '/tmp/x'], [0, 0, 0o040777]);
+  expect(await renameGhosts(directory, 'root', 'served')).toBeUndefined();
   const first = readNames();
   expect(first).toEqual([
     '/home/a/kept',
-    expect.stringMatching(/^\/var\/tmp\/(krg-[0-9a-f]{16})-ghosts\/\1-16$/),
+    expect.stringMatching(/^\/var\/lib\/krg-deleted\/0\/(krg-[0-9a-f]{16})-ghosts\/\1-16$/),
     expect.stringMatching(/^\/dev\/shm\/(krg-[0-9a-f]{16})-ghosts\/\1-17$/),
     expect.stringMatching(/^\/tmp\/(krg-[0-9a-f]{16})-ghosts\/\1-18$/),
   ]);
   expect(new Set(first.join().match(/[0-9a-f]{16}/g)).size).toBe(3); // one directory reveals no other
-  await renameGhosts(directory, 'root');
+  await renameGhosts(directory, 'root', 'served');
   expect(readNames()[1]).not.toBe(first[1]); // the same images can be restored again
+  expect(readNames()[2]).toMatch(/^\/dev\/shm\//);
 });
 
 test('gives all hard links of a ghost the same path', async () => {
   writeImages(['/tmp/one', '/home/a/two'], [0, 0, 0o100644]);
   writeFileSync(join(directory, 'remap-fpath.img'), image(message(1, 16, 1), message(2, 16, 1)));
-  await renameGhosts(directory, 'root');
+  await renameGhosts(directory, 'root', 'served');
   expect(new Set(readNames()).size).toBe(1);
 });
 
 test('makes the user the owner of a ghost for an unprivileged restore, and keeps the contents', async () => {
   writeImages(['/usr/bin/kept', '/usr/bin/replaced'], [0, 0, 0o106755]);
-  expect(await renameGhosts(directory, USER)).toBeUndefined();
+  expect(await renameGhosts(directory, USER, 'served')).toBeUndefined();
   const head = readGhost('10').subarray(12, 12 + readGhost('10').readUInt32LE(8));
   expect([1, 2, 3].map((field) => numberIn(head, field))).toEqual([1000, 100, 0o100755]);
   expect(
@@ -116,7 +117,7 @@ test.each([
   'gives a ghost to the user only if the user may read it: %s',
   async (_label, owner, isReadable) => {
     writeImages(['/x', '/root/secret'], owner);
-    const refusal = await renameGhosts(directory, USER);
+    const refusal = await renameGhosts(directory, USER, 'served');
     expect(refusal).toEqual(isReadable ? undefined : refusalLike('deleted-file-unreadable', '/root/secret'));
   },
 );
@@ -130,5 +131,5 @@ test('refuses an unreadable ghost before the images leave the source', async () 
 });
 
 test('reads no images if there are no ghosts', async () => {
-  expect(await renameGhosts(directory, USER)).toBeUndefined();
+  expect(await renameGhosts(directory, USER, 'served')).toBeUndefined();
 });
