@@ -26,6 +26,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
@@ -145,20 +146,24 @@ static int stat_as_owner(int directory, const char *path, struct stat *file_stat
  * Fast path for sockets, which have no path to resolve and no file system that could block. Inspecting a copy
  * of the descriptor halves the time for a thousand connections. Returns false if no socket could be copied.
  */
-static bool print_socket(int process, const char *name, char *link) {
+static bool print_socket(const struct process_handle *process, const char *name, char *link) {
     struct socket_summary socket;
     struct stat file_stat;
-    int fd = pidfd_getfd(process, (int)strtol(name, NULL, 10));
+    int fd = pidfd_getfd(process->pidfd, (int)strtol(name, NULL, 10));
     if (fd < 0 || fstat(fd, &file_stat) != 0 || !S_ISSOCK(file_stat.st_mode)) {
         if (fd >= 0) close(fd);
         return false;
     }
     inspect_socket(fd, &socket);
+    struct ucred peer = {0};
+    if (socket.local[0] == '\0') getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer});
+    const bool is_foreign = peer.uid != 0 && peer.uid != (uid_t)-1 && peer.uid != process->ref.uid;
     BoundSocket *bound =
         CONTROL(bound_socket, .tcp_state = socket.tcp_state, .local = socket.local, .remote = socket.remote);
     print_open(CONTROL(open_descriptor, .link = link, .pos = socket.traffic, .flags = fcntl(fd, F_GETFL),
                        .mount_id = -1, .tty_index = -1, .size = socket.is_idle,
                        .has_socket_state = socket.state != 0, .socket_state = socket.state,
+                       .has_foreign_peer_uid = is_foreign, .foreign_peer_uid = peer.uid,
                        .unsupported_option = (char *)socket.unsupported_option,
                        .internet = socket.local[0] == '\0' ? NULL : bound),
                name, &file_stat);
@@ -322,7 +327,7 @@ static void print_descriptor(const struct process_handle *process, const char *n
     ssize_t length = readlinkat(process->directory, path, link, sizeof link - 1);
     if (length < 0) return; /* closed in the meantime */
     link[length] = '\0';
-    if (strncmp(link, "socket:", strlen("socket:")) == 0 && print_socket(process->pidfd, name, link)) return;
+    if (strncmp(link, "socket:", strlen("socket:")) == 0 && print_socket(process, name, link)) return;
     if (!read_process_text(process, file, info, sizeof info)) return;
     long mount = read_fdinfo_number(info, "mnt_id:", 10);
     int error = 0; /* links without a leading "/" are kernel objects such as pipes, and cannot block */

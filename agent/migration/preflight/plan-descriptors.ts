@@ -97,6 +97,9 @@ const HARMLESS_DEVICES = new Set([
 /** The highest descriptor of the standard streams, which programs read or write sequentially. */
 export const LAST_STDIO_FD = 2;
 
+/** The `path` of a socket channel whose peer at home is neither root nor the tree's user. */
+export const FOREIGN_PEER = 'foreign-peer';
+
 const FIRST_FREE_PIPE = 0xffff0000; // far above real pipe inodes, which count up from 1
 
 interface ChannelCandidate {
@@ -357,8 +360,17 @@ function classifySocket(
   const peerLink = `socket:[${peer}]`;
   const hasInternalPeer = treeLinks.has(peerLink) && !outside.links.has(peerLink);
   const isSelfContained = peer === 0 || hasInternalPeer || outside.logSockets.has(fd.inode);
-  if (isSelfContained && !outside.links.has(fd.link)) return 'restored-by-criu';
+  if (isSelfContained && !outside.links.has(fd.link))
+    return peer === 0 ? classifyPeerlessSocket({ pid, fd }) : 'restored-by-criu';
   return classifyRelayedSocket({ pid, fd }, outside, hasInternalPeer);
+}
+
+// CRIU recreates a closed connection with socketpair(2), so SO_PEERCRED would attribute another user's request to
+// the tree's user.
+function classifyPeerlessSocket({ pid, fd }: ProcessFd): Verdict {
+  if (fd.foreignPeerUid === undefined) return 'restored-by-criu';
+  const socket = 'a Unix connection that another user has closed';
+  return { reason: refusal('socket-not-migratable', { pid, fd: fd.fd, socket }) };
 }
 
 function classifyRelayedSocket(
@@ -373,7 +385,8 @@ function classifyRelayedSocket(
   // (native/shim/demand.c), so the deputy would steal the guest's own messages from the outside process.
   if (hasInternalPeer && !outside.isComplete && (fd.flags & O_NONBLOCK) !== 0)
     return { reason: refusal('shared-socket', { pid, fd: fd.fd, socket: 'a non-blocking socket pair' }) };
-  return { channel: { kind: 'sock', direction: 'io', key: channelKey('sock', fd) } };
+  const path = fd.foreignPeerUid === undefined ? '' : FOREIGN_PEER;
+  return { channel: { kind: 'sock', direction: 'io', key: channelKey('sock', fd), path } };
 }
 
 function classifyAnonInode({ pid, fd }: ProcessFd): Verdict {

@@ -4,7 +4,7 @@ import { refusal, type Refusal } from '../../../proto/errors';
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import type { UnixSockets } from '../../platform/linux/sockets';
 import type { ChannelPlan, ProcessFd } from '../../platform/native/channel';
-import { isSocket } from './plan-descriptors';
+import { channelKey, isSocket } from './plan-descriptors';
 
 const UNDUMPABLE_CONTENTS: Readonly<Partial<Record<NonNullable<ProcFd['socketState']>, string>>> = {
   UNREAD_RESET: 'unread data of a connection that was reset',
@@ -68,4 +68,22 @@ function findUnaccepted(sockets: readonly ProcessFd[], unix: UnixSockets): Proce
   const pending = listeners.reduce((sum, listener) => sum + pendingOf(listener), 0);
   if (pending !== clients.length) return pending > clients.length ? listeners[0] : clients[0];
   return clients.find(({ fd }) => fd.socketState === 'UNIX_SENDING');
+}
+
+const RELAY_UIDS: ReadonlySet<number | undefined> = new Set([65533, 65534]); // krg-netproxy and the shim
+
+/**
+ * Clears `foreignPeerUid` where a guest's peer is merely one of krg's relays.
+ *
+ * @param foreignChannels the keys of the guest's channels that lead to another user; undefined for a local tree
+ */
+export function withoutRelayPeers(
+  descriptors: readonly ProcessFd[],
+  foreignChannels: readonly string[] | undefined,
+): readonly ProcessFd[] {
+  if (foreignChannels === undefined) return descriptors;
+  return descriptors.map(({ pid, fd }) => {
+    const isRelay = RELAY_UIDS.has(fd.foreignPeerUid) && !foreignChannels.includes(channelKey('sock', fd));
+    return { pid, fd: isRelay ? { ...fd, foreignPeerUid: undefined } : fd };
+  });
 }

@@ -36,7 +36,7 @@ import {
   pipeCountReason,
   wordSizeReason,
 } from './process-limits';
-import { findBrokenConnections, socketQueueReason } from './socket-queues';
+import { findBrokenConnections, socketQueueReason, withoutRelayPeers } from './socket-queues';
 import { openDirectories, type DirectoryPair } from './safe-points';
 import { ipcReason } from './sysv-ipc';
 import {
@@ -188,6 +188,8 @@ export interface PreflightContext {
    * ignored.
    */
   readonly isCheckpoint?: boolean;
+  /** For a guest, the keys of the socket channels that lead to another user's process at home. */
+  readonly foreignChannels?: readonly string[] | undefined;
   readonly isAtHome?: boolean;
   /**
    * Set for a guest that has returned to its home node and uses that node's files directly: the time at which
@@ -369,7 +371,7 @@ async function gatherFacts(
     ...(await gatherOutsideFacts(processes, descriptors, index, mounts, homeSockets.inodes)),
     ...sharing,
   };
-  const plan = planDescriptors(descriptors, outside);
+  const plan = planDescriptors(withoutRelayPeers(descriptors, context.foreignChannels), outside);
   const renamed = findRenamedStreams(descriptors);
   const staysAtHome = (item: ProcessFd): boolean =>
     sharing.outputFiles.has(descriptorKey(item)) ||

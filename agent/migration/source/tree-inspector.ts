@@ -33,6 +33,7 @@ import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
 import { compareFiles, identifyFiles, type FileComparison } from '../preflight/file-identity';
+import { FOREIGN_PEER } from '../preflight/plan-descriptors';
 import { repeatRacedScan } from '../preflight/scan-races';
 import { brokenConnectionReason } from '../preflight/socket-queues';
 import { describeParent } from '../common/describe-parent';
@@ -372,7 +373,9 @@ export class TreeInspector {
     };
     const channels = this.agent.guests.get(root.pid)?.record.channels ?? [];
     const channelKeys = root.kind === 'local' || nested ? undefined : new Set(channels.map(({ key }) => key));
-    const facts = await gatherTreeFacts(root, context, channelKeys, onLarge);
+    const foreignChannels =
+      channelKeys && channels.filter(({ path }) => path === FOREIGN_PEER).map(({ key }) => key);
+    const facts = await gatherTreeFacts(root, { ...context, foreignChannels }, channelKeys, onLarge);
     const blockingReason =
       this.whyConfinedToTree(root) ??
       (await this.preflightOrUserReason(root, facts)) ??

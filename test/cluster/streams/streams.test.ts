@@ -239,3 +239,29 @@ function readFileOrEmpty(path: string): string {
     return ''; // not written yet
   }
 }
+
+test.each(['n1', 'n2'])(
+  "never attributes another user's closed connection to a server on %s",
+  async (node) => {
+    const program = `
+import ctypes, os, select, socket, struct
+listener = socket.socket(socket.AF_UNIX); listener.bind(""); listener.listen()
+os.seteuid(51079); client = socket.socket(socket.AF_UNIX); client.connect(listener.getsockname()); os.seteuid(0)
+ctypes.CDLL(None).prctl(4, 1)  # PR_SET_DUMPABLE, which seteuid has cleared
+connection, _ = listener.accept(); listener.close()
+if os.fork() != 0:
+    connection.close(); client.recv(1); client.send(b"request"); client.close(); os.wait(); os._exit(0)
+client.close(); print("pid", os.getpid()); input(); connection.send(b"?")
+hangup = select.poll(); hangup.register(connection, 0); hangup.poll(); print("closed"); input()
+print(connection.recv(99), struct.unpack("3i", connection.getsockopt(1, socket.SO_PEERCRED, 12))[1])`;
+    const running = lab.spawn('n1', ['/usr/bin/python3', '-uc', program]);
+    const [, pid = ''] = await running.waitForOutput(/^pid (\d+)\n/);
+    if (node !== 'n1') await migrateTo(lab, Number(pid), node);
+    running.stdin.write('\n');
+    await running.waitForOutput(/closed/);
+    const { stderr } = await lab.exec('n1', ['migrate', pid, 'n3']);
+    running.stdin.end('\n');
+    expect((await running.result()).stdout).toContain(`b'request' ${node === 'n1' ? 51079 : 65534}`);
+    expect(stderr).toContain('another user has closed');
+  },
+);

@@ -131,6 +131,8 @@ export interface ProcFd {
   readonly socketState?: OpenDescriptor['socketState'];
   /** The name of an option of an Internet socket that a migration cannot preserve. */
   readonly unsupportedOption?: string | undefined;
+  /** The UID in a Unix socket's SO_PEERCRED, unless that is root or the tree's user. */
+  readonly foreignPeerUid?: number | undefined;
   /** A state of a pty that CRIU would not restore; see proto/native/control.proto. */
   readonly terminalState?: OpenDescriptor['terminalState'];
   /** The `f_type` of statfs(2), for a file that may be on a kernel-internal mount. */
