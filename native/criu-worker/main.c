@@ -5,7 +5,11 @@
  * responses to standard output. Each message has a u32 length prefix.
  *
  *   krg-criu-worker --user root|CREDENTIALS [--env NAME=VALUE ...] [--clocks-of PID]
- *                   [--outsider UID:GID:CAPABILITIES] [--freezer CGROUP [--sandbox HOLDER]] -- CRIU [ARGS...]
+ *                   [--outsider UID:GID:CAPABILITIES] [--freezer CGROUP [--sandbox HOLDER [--launcher
+ * ADDRESS]]]
+ *                   -- CRIU [ARGS...]
+ *
+ * --launcher is for a tainted tree. A copy of this program then does the work (lib/dump-launcher.h).
  *
  * --outsider creates the process for the check for Landlock (lib/outsider.h), and passes its PID to CRIU as
  * KRG_OUTSIDER. CAPABILITIES is a hexadecimal mask.
@@ -25,6 +29,7 @@
 #include "lib/clock.h"
 #include "lib/criu-worker.h"
 #include "lib/detached-mounts.h"
+#include "lib/dump-launcher.h"
 #include "lib/errors.h"
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
@@ -99,13 +104,10 @@ static void provide_outsider(const char *credentials) {
 /* Parses argv and returns the CRIU command line. Exits with status 2 on a usage error. */
 static char **read_options(int argc, char **argv, struct criu_context *criu, bool *is_confined) {
     static const struct option long_options[] = {
-        {"env", required_argument, NULL, 'e'},
-        {"clocks-of", required_argument, NULL, 'c'},
-        {"user", required_argument, NULL, 'u'},
-        {"sandbox", required_argument, NULL, 'r'},
-        {"freezer", required_argument, NULL, 'f'},
-        {"outsider", required_argument, NULL, 'o'},
-        {0},
+        {"env", required_argument, NULL, 'e'},      {"clocks-of", required_argument, NULL, 'c'},
+        {"user", required_argument, NULL, 'u'},     {"sandbox", required_argument, NULL, 'r'},
+        {"freezer", required_argument, NULL, 'f'},  {"outsider", required_argument, NULL, 'o'},
+        {"launcher", required_argument, NULL, 'l'}, {0},
     };
     for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
@@ -117,6 +119,7 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
         case 'o': provide_outsider(optarg); break;
         case 'u': set_criu_owner(criu, optarg); break;
         case 'r': criu->sandbox_holder = optarg; break;
+        case 'l': criu->dump_launcher = optarg; break;
         case 'f':
             open_freezer_fd(optarg);
             *is_confined = true;
@@ -127,6 +130,8 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
     if (argv[optind] == NULL) die(EXIT_USAGE, "missing command after --");
     if (!has_criu_owner(criu)) die(EXIT_USAGE, "missing --user");
     if (!*is_confined && criu->sandbox_holder != NULL) die(EXIT_USAGE, "missing --freezer");
+    criu->is_confined = criu->dump_launcher != NULL;
+    if (criu->is_confined && criu->sandbox_holder == NULL) die(EXIT_USAGE, "missing --sandbox");
     *is_confined |= !criu->is_root;
     return argv + optind;
 }
@@ -297,6 +302,18 @@ static int kill_descendants(const struct worker *worker) {
     return criu_status;
 }
 
+/* Returns only in the copy that runs inside the Landlock domain around a tainted tree. */
+static void continue_in_domain(struct criu_context *criu) {
+    criu->namespace_fds = attach_to_original();
+    if (criu->namespace_fds != NULL) return;
+    const int status = run_copy_in_domain(criu->dump_launcher, criu->sandbox_holder);
+    if (status >= 0) exit(status);
+    fail("cannot reach krg-dump-launch, which confines the dump of a tainted process: %m");
+    const char *directory = receive_message(INPUT, CRIU_MAX_BYTES, &(size_t){0});
+    if (directory != NULL) write_dump_error(open(directory, O_PATH | O_DIRECTORY), failure());
+    exit(EXIT_REFUSED);
+}
+
 int main(int argc, char **argv) {
     struct worker worker = {
         .scratch = -1, .destination = -1, .pages = {.pipe = -1, .socket = -1, .file = -1}};
@@ -306,6 +323,7 @@ int main(int argc, char **argv) {
     program_name = "krg-criu-worker";
     signal(SIGPIPE, SIG_IGN);
     char **command = read_options(argc, argv, &criu, &is_confined);
+    if (criu.dump_launcher != NULL) continue_in_domain(&criu);
     if (is_confined) confine(&worker, &criu);
     start_worker(&worker, &criu, command);
     drop_privileges(&worker);
@@ -317,5 +335,7 @@ int main(int argc, char **argv) {
     while (!is_confined && waitpid(worker.pid, &status, 0) < 0)
         if (errno != EINTR) die(EXIT_REFUSED, "cannot wait for CRIU: %m");
     waitpid(-1, NULL, WNOHANG); /* the outsider */
-    return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BY_SIGNAL + WTERMSIG(status);
+    status = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BY_SIGNAL + WTERMSIG(status);
+    if (criu.dump_launcher != NULL) report_to_original(status);
+    return status;
 }

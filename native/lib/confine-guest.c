@@ -1,12 +1,9 @@
 /*
- * Confines the restore of a tainted process tree with Landlock and seccomp. A process in a Landlock domain
+ * Confines the restore of a tainted process tree with Landlock. A process in a Landlock domain
  * fails every ptrace access check against processes outside the domain. That check also guards
  * /proc/PID/{mem,root,cwd,fd,environ}, process_vm_readv(2) and pidfd_getfd(2).
  */
 #include "lib/confine-guest.h"
-
-#include "lib/sandbox.h"
-#include "lib/seccomp-filter.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -44,22 +41,14 @@ bool detach_working_directory(void) {
  * ruleset handles only renames between directories, and allows those everywhere in the sandbox. Landlock's
  * first version cannot allow such renames.
  */
-static bool enter_landlock_domain(const char *sandbox_holder) {
+bool enter_landlock_domain(int sandbox_root) {
     long version = syscall(SYS_landlock_create_ruleset, NULL, 0, QUERY_VERSION);
     if (version >= 0 && version < REFER_VERSION) errno = EOPNOTSUPP;
     if (version < REFER_VERSION) return false;
     struct ruleset_attributes attributes = {.handled_access_fs = ACCESS_REFER,
                                             .scoped = version >= SCOPE_VERSION ? SCOPE_SIGNAL : 0};
-    struct path_rule rule = {ACCESS_REFER, open_holder_file(sandbox_holder, "root", O_PATH)};
-    if (rule.parent_fd < 0) return false;
+    struct path_rule rule = {ACCESS_REFER, sandbox_root};
     int ruleset = (int)syscall(SYS_landlock_create_ruleset, &attributes, sizeof attributes, 0);
     return ruleset >= 0 && syscall(SYS_landlock_add_rule, ruleset, RULE_PATH_BENEATH, &rule, 0) == 0 &&
-           syscall(SYS_landlock_restrict_self, ruleset, 0) == 0 && close(ruleset) == 0 &&
-           close(rule.parent_fd) == 0;
-}
-
-const char *confine_guest(const char *sandbox_holder) {
-    if (!enter_landlock_domain(sandbox_holder))
-        return "cannot confine a process that has run on an untrusted node: Landlock must be enabled (boot option lsm=)";
-    return install_confinement_filter() ? NULL : "cannot install the seccomp filter";
+           syscall(SYS_landlock_restrict_self, ruleset, 0) == 0 && close(ruleset) == 0;
 }

@@ -2,7 +2,8 @@
  * Confines the restore of a tainted process tree: a tree that has run on an untrusted node, and whose images
  * that node may have forged. The restrictions apply to CRIU, and all restored processes inherit them. They
  * complete the tree's sandbox (homefs/remote/sandbox.h), which shares the PID namespace and the user ID with
- * the user's other guests. Both functions require root.
+ * the user's other guests. Both functions require root. See also install_confinement_filter()
+ * (lib/seccomp-filter.h), and lib/dump-launcher.h for dumps.
  */
 #pragma once
 #include <stdbool.h>
@@ -15,7 +16,7 @@
 bool detach_working_directory(void);
 
 /*
- * Denies this process and its descendants access to all other processes and to the kernel's keyrings.
- * `sandbox_holder` is as in lib/sandbox.h. Returns NULL, or a description of the failed step with errno.
+ * Denies this process and its future descendants access to all other processes. `sandbox_root` is the
+ * sandbox's root directory. Returns false with errno.
  */
-const char *confine_guest(const char *sandbox_holder);
+bool enter_landlock_domain(int sandbox_root);

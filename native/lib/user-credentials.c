@@ -246,11 +246,10 @@ static void set_criu_environment(void) {
  * loading its libraries from this node, because the files in the sandbox belong to another node
  * (preload/enter-sandbox.c).
  */
-static bool export_sandbox_fds(const char *holder) {
+static bool export_sandbox_fds(const int namespace_fds[SANDBOX_NS_COUNT]) {
     char fd_list[64];
-    int namespace_fds[SANDBOX_NS_COUNT], images_fd = open(".", O_PATH | O_DIRECTORY);
-    if (images_fd < 0 || !enter_sandbox_ipc(holder) || !open_sandbox_namespaces(holder, namespace_fds))
-        return false;
+    int images_fd = open(".", O_PATH | O_DIRECTORY);
+    if (images_fd < 0) return false;
     for (int i = 0; i < SANDBOX_NS_COUNT; i++) fcntl(namespace_fds[i], F_SETFD, 0);
     snprintf(fd_list, sizeof fd_list, "%d:%d:%d:%d", namespace_fds[SANDBOX_NS_NET],
              namespace_fds[SANDBOX_NS_UTS], namespace_fds[SANDBOX_NS_MOUNT], images_fd);
@@ -266,6 +265,15 @@ static bool export_user_namespace(const char *holder) {
     if (sandbox.st_ino == own.st_ino) return close(fd) == 0;
     snprintf(number, sizeof number, "%d", fd);
     return fcntl(fd, F_SETFD, 0) == 0 && setenv("KRG_USER_NAMESPACE", number, 1) == 0;
+}
+
+static bool export_sandbox(const struct criu_context *criu) {
+    const char *holder = criu->sandbox_holder;
+    int namespace_fds[SANDBOX_NS_COUNT];
+    /* The launcher is in the IPC namespace already, and a confined sandbox has no user namespace. */
+    if (criu->namespace_fds != NULL) return export_sandbox_fds(criu->namespace_fds);
+    return enter_sandbox_ipc(holder) && open_sandbox_namespaces(holder, namespace_fds) &&
+           export_sandbox_fds(namespace_fds) && export_user_namespace(holder);
 }
 
 void join_time_namespace(const struct criu_context *criu) {
@@ -307,25 +315,29 @@ static const char *prepare_user(const struct criu_context *criu) {
     write_text("/proc/self/loginuid", "4294967295");
     set_limits(criu->hard_limits);
     setpriority(PRIO_PROCESS, 0, 0); /* an unprivileged CRIU cannot lower the nice value */
-    if (criu->is_confined) return confine_guest(criu->sandbox_holder);
+    if (criu->is_confined) return install_confinement_filter() ? NULL : "cannot install the seccomp filter";
     if (criu->seccomp_filter) install_seccomp_filter();
     return NULL;
 }
 
-const char *enter_criu_context(const struct criu_context *criu) {
-    static struct user_credentials credentials;
-    if (!criu->is_root && (criu->user == NULL || !parse_user_credentials(criu->user, &credentials)))
-        return "invalid user credentials";
+const char *enter_criu_namespaces(const struct criu_context *criu) {
     if (criu->images_dir == NULL || chdir(criu->images_dir) != 0)
         return "cannot change to the image directory";
     if (criu->is_confined && (criu->user == NULL || criu->sandbox_holder == NULL))
         return "a confined process needs a user and a sandbox";
-    if (criu->is_confined && !detach_working_directory()) return "cannot isolate the image directory";
-    if (criu->sandbox_holder != NULL &&
-        !(export_sandbox_fds(criu->sandbox_holder) && export_user_namespace(criu->sandbox_holder)))
-        return "cannot find the sandbox";
+    /* The scratch directory of a dump is a detached mount already. */
+    if (criu->is_confined && criu->namespace_fds == NULL && !detach_working_directory())
+        return "cannot isolate the image directory";
+    if (criu->sandbox_holder != NULL && !export_sandbox(criu)) return "cannot find the sandbox";
     join_time_namespace(criu); /* only now, because the holder's start time differs in there */
+    return NULL;
+}
+
+const char *become_criu_owner(const struct criu_context *criu) {
+    static struct user_credentials credentials;
     if (criu->is_root) return NULL;
+    if (criu->user == NULL || !parse_user_credentials(criu->user, &credentials))
+        return "invalid user credentials";
     const char *problem = prepare_user(criu);
     if (problem != NULL) return problem;
     if (credentials.no_new_privs && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
@@ -333,4 +345,9 @@ const char *enter_criu_context(const struct criu_context *criu) {
     return switch_to_criu_user(&credentials, criu->sandbox_holder != NULL)
                ? NULL
                : "cannot switch to the user's credentials";
+}
+
+const char *enter_criu_context(const struct criu_context *criu) {
+    const char *problem = enter_criu_namespaces(criu);
+    return problem != NULL ? problem : become_criu_owner(criu);
 }

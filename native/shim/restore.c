@@ -10,6 +10,7 @@
 
 #include "lib/cgroup-files.h"
 #include "lib/criu-worker.h"
+#include "lib/dump-launcher.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/notify-filter.h"
@@ -194,6 +195,23 @@ static void keep_guest_ends(const struct ends *ends) {
         if (ends->guest_ends[i].fd >= 0) fcntl(ends->guest_ends[i].target_fd, F_SETFD, 0);
 }
 
+static const char *become_guest(const struct plan *plan) {
+    if (plan->notify_filter != NULL && !install_notify_filter(plan->notify_filter))
+        return "cannot install the seccomp filter for kill and flock";
+    if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
+    return NULL;
+}
+
+/* The launcher must inherit the namespaces, but neither the guest's cgroup nor its filters. */
+static const char *become_tainted_guest(const struct plan *plan, pid_t shim) {
+    const struct criu_context *criu = &plan->criu;
+    const char *problem = enter_criu_namespaces(criu);
+    if (problem == NULL)
+        problem = enter_domain_with_launcher(criu->dump_launcher, criu->sandbox_holder, shim);
+    if (problem == NULL) problem = become_guest(plan);
+    return problem != NULL ? problem : become_criu_owner(criu);
+}
+
 static const char *prepare_criu(const struct plan *plan, const struct ends *ends,
                                 const struct internal_ptys *ptys, pid_t shim, int log) {
     setpgid(0, leader_group()); /* the guest inherits the group, unless its root leads one */
@@ -201,18 +219,17 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     umask(022);
     if (!open_streams(ends, log)) return "cannot open the log";
     const char *problem = guard_user_restore(&plan->criu, -1);
+    if (problem == NULL && !plan->criu.is_confined) problem = become_guest(plan);
     if (problem != NULL) return problem;
-    if (plan->notify_filter != NULL && !install_notify_filter(plan->notify_filter))
-        return "cannot install the seccomp filter for kill and flock";
-    if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
     pid_t holder = ptys->holder > 0 ? ptys->holder : shim;
     if (!internal_ptys_export(ptys, plan, holder, ends->pty.channel == NULL ? -1 : ends->pty.channel->io.fd))
         return "cannot pass the terminals to CRIU";
     if (!place_ends(ends)) return "cannot install the descriptors";
     keep_guest_ends(ends);
     reset_signals();
-    if (plan->criu.user == NULL && plan->criu.sandbox_holder == NULL) return NULL;
     if (plan->criu.user != NULL) grant_to_user_criu(plan, ends);
+    if (plan->criu.is_confined) return become_tainted_guest(plan, shim);
+    if (plan->criu.user == NULL && plan->criu.sandbox_holder == NULL) return NULL;
     return enter_criu_context(&plan->criu);
 }
 

@@ -76,7 +76,7 @@ async function migrationOutcome(pid: number, target: string): Promise<string> {
 
 async function restartHomeAgent(): Promise<void> {
   await onHome(`pid=$(pgrep -ox krgd); kill -9 $pid; while [ -s /proc/$pid/exe ]; do sleep 0.05; done
-    setsid krgd --config /etc/krg/krg.toml </dev/null >>/run/krg/krgd.log 2>&1 &`);
+    KRG_FAILPOINTS=1 setsid krgd --config /etc/krg/krg.toml </dev/null >>/run/krg/krgd.log 2>&1 &`);
   await eventually(
     async () => (await lab.exec('n1', ['krgadm', 'nodes'])).stdout,
     (output) => output.includes('n3') && /2:online.*3:online/s.test(nodeStates(output)),
@@ -557,6 +557,55 @@ describe('a tainted tree at home', () => {
       .join('; ');
     expect((await neighbor.run(script)).split('\n')).toEqual(Object.keys(attempts));
     expect(await (await startTainted()).run(script)).toBe('');
+  }, 120_000);
+
+  // Runs `attack` before each dump on n1 during `action`, with the privileges of CRIU.
+  async function withHostileCriu(attack: string, action: () => Promise<void>): Promise<void> {
+    const criu = /command = "(.*)"/.exec(await onHome('cat /etc/krg/krg.toml'))?.[1] ?? 'criu';
+    await onHome(`cat >/tmp/evil-criu <<'END'\n#!/bin/bash\n(unset LD_PRELOAD; ${attack})\nexec ${criu} "$@"\nEND
+      chmod 755 /tmp/evil-criu; echo KRG_CRIU_COMMAND=/tmp/evil-criu >/run/krg/failpoints/criu-dump`);
+    await action().finally(() => onHome('rm /run/krg/failpoints/criu-dump'));
+  }
+
+  const awaitProcess = (pattern: string, exists: boolean): Promise<unknown> =>
+    eventually(
+      () => onHome(`pgrep ${pattern} || :`),
+      (found) => (found !== '') === exists,
+    );
+
+  test('gains nothing by taking over the CRIU that dumps it, even after an agent restart', async () => {
+    const neighbor = await startShell('krgrun --node n3', '/srv/anna/other');
+    await migrateTo(lab, neighbor.pid, 'n1');
+    const { pid } = await startTainted();
+    await restartHomeAgent();
+    const attack = `exec >/tmp/loot; echo ran; cat /proc/${neighbor.pid}/root/srv/anna/private
+      perl -e 'exit(syscall(250, 0, -4, 0) < 0)' && echo keyring; setsid sleep 987 &`;
+    const lootOf = async (command: string): Promise<string[]> =>
+      (await onHome(`${command} >/dev/null && cat /tmp/loot && rm /tmp/loot`)).split('\n');
+    await withHostileCriu('exec sleep 986', async () => {
+      const outcome = migrationOutcome(pid, 'n3');
+      await awaitProcess('-fx "sleep 986"', true);
+      await onHome('kill -9 $(pgrep -ox krg-criu-worker)');
+      await awaitProcess('-f "^/bin/bash /tmp/evil-criu"', false);
+      await onHome('kill $(pgrep -fx "sleep 986")');
+      expect(await outcome).toMatch(refusalText('criu-dump-failed'));
+    });
+    await withHostileCriu(attack, async () => {
+      expect(await lootOf(`checkpoint ${neighbor.pid}`)).toEqual(['ran', 'CANARY', 'keyring']);
+      expect(await lootOf(`checkpoint ${pid}`)).toEqual(['ran']);
+      expect(await lootOf(`migrate ${pid} n3`)).toEqual(['ran']);
+    });
+    await awaitProcess('-fx "sleep 987"', false);
+    await awaitProcess(`-f "[k]rg-shim ${pid} "`, false); // includes the launcher
+  }, 120_000);
+
+  test('is not dumped without its launcher, and keeps running', async () => {
+    const shell = await startTainted();
+    await onHome('kill -9 $(pgrep -nx krg-dump-launch)');
+    expect(await migrationOutcome(shell.pid, 'n3')).toMatch(
+      refusalText('criu-dump-failed', 'krg-dump-launch'),
+    );
+    expect(await shell.run('echo alive')).toBe('alive');
   }, 120_000);
 
   test('gets no privileged scheduling attributes from its deputy', async () => {
