@@ -26,6 +26,7 @@
  */
 #include "criu-worker/page-images.h"
 #include "criu-worker/scratch.h"
+#include "criu-worker/yama.h"
 #include "lib/clock.h"
 #include "lib/criu-worker.h"
 #include "lib/detached-mounts.h"
@@ -223,6 +224,9 @@ static bool forward_request(struct worker *worker) {
         if (worker->destination < 0 ||
             (worker->skip_source != NULL && !copy_inputs(worker->scratch, worker->skip_source)))
             kill(worker->pid, SIGKILL);
+    } else if (request != NULL && size > 0 && !permit_tracing(request, size)) {
+        write_dump_error(worker->destination, failure());
+        kill(worker->pid, SIGKILL);
     } else if (request != NULL && size > 0) {
         worker->request_sent = true;
         if (worker->scratch >= 0) worker->deadline_ms = now_ms() + CONFINED_TIMEOUT_MS;
@@ -326,6 +330,7 @@ int main(int argc, char **argv) {
     if (criu.dump_launcher != NULL) continue_in_domain(&criu);
     if (is_confined) confine(&worker, &criu);
     start_worker(&worker, &criu, command);
+    if (!criu.is_root) start_yama_helper(FREEZER, criu.user);
     drop_privileges(&worker);
     relay(&worker);
     if (is_confined) {

@@ -139,3 +139,21 @@ bool parse_criu_response(const unsigned char *message, size_t size, struct criu_
     }
     return reader.ok;
 }
+
+static bool find_bytes(struct reader reader, uint64_t key, struct field *field) {
+    while (next_field(&reader, field))
+        if (field->key == key && field->bytes != NULL) return true;
+    return false;
+}
+
+bool read_freeze_cgroup(const void *request, size_t size, char *path, size_t capacity) {
+    enum { OPTIONS = 2, FREEZE_CGROUP = 44 };
+    struct field field;
+    if (!find_bytes(make_reader(request, size), OPTIONS, &field) ||
+        !find_bytes(make_reader(field.bytes, field.number), FREEZE_CGROUP, &field) ||
+        field.number >= capacity)
+        return false;
+    memcpy(path, field.bytes, field.number);
+    path[field.number] = '\0';
+    return true;
+}

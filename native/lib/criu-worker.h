@@ -43,3 +43,6 @@ long swrk_receive(int fd, unsigned char *message, size_t size);
 
 /* Returns false if `message` is not a valid CRIU response. */
 bool parse_criu_response(const unsigned char *message, size_t size, struct criu_response *response);
+
+/* Copies the option `freeze_cgroup` of a request to `path`. Returns false if it is missing or too long. */
+bool read_freeze_cgroup(const void *request, size_t size, char *path, size_t capacity);

@@ -1,15 +1,126 @@
 // Tests the preload library krg-ctty.so without a migration. A CRIU that runs with a user's credentials needs
 // permission to trace the processes that it creates, and the library grants that permission with
-// PR_SET_PTRACER.
-import { execFileSync } from 'node:child_process';
+// PR_SET_PTRACER. Also tests that krg-criu-worker disturbs nothing when it injects that call before a dump.
+import { execFileSync, spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { compileFixture, scratchDirectory } from '../helpers/migration';
+import { dumpRequest, explainFailure } from '../../agent/platform/criu/criu';
+import { CriuWorker } from '../../agent/platform/criu/worker';
+import { Cgroups } from '../../agent/platform/linux/cgroups';
+import { findCgroup2Mount, readStat, readStatusText } from '../../agent/platform/linux/proc/proc';
+import { compileFixture, eventually, scratchDirectory } from '../helpers/migration';
 
-const scratch = scratchDirectory();
+const scratch = scratchDirectory('/tmp');
 afterAll(() => scratch.remove());
 
 test('a new process allows CRIU to trace it before clone3 returns in the parent', () => {
   const LD_PRELOAD = join(__dirname, '../../native/build/krg-ctty.so');
   const env = { ...process.env, LD_PRELOAD, KRG_CRIU: '4711' };
   expect(execFileSync(compileFixture('tracer', scratch.path), { env, encoding: 'latin1' })).toBe('4711\n');
+});
+
+describe('naming the tracer of frozen processes', () => {
+  const USER = 4711;
+  const CRIU_STATUS = 7;
+  let freezeCgroup = '';
+
+  beforeEach(() => {
+    chmodSync(scratch.path, 0o755);
+    freezeCgroup = mkdtempSync(`${findCgroup2Mount()}/krg-test-yama-`);
+  });
+
+  afterEach(async () => {
+    await Cgroups.kill(freezeCgroup);
+    Cgroups.remove(freezeCgroup);
+  });
+
+  async function start(
+    program: string,
+    args: string[] = [],
+    uid = USER,
+  ): Promise<ChildProcessWithoutNullStreams> {
+    const child = spawn(program, args, { uid, gid: uid, cwd: '/' });
+    await once(child.stdout, 'data');
+    Cgroups.add(freezeCgroup, Number(child.pid));
+    return child;
+  }
+
+  // In place of CRIU, a shell exits as soon as the request arrives.
+  function requestDump(): Promise<number | null> {
+    const worker = new CriuWorker({
+      nativeDirectory: join(__dirname, '../../native/build'),
+      commandPrefix: [],
+      command: ['bash', '-c', `head -c 1 <&$1 && exit ${CRIU_STATUS}`],
+      environment: ['KRG_ASSUME_YAMA=1'],
+      owner: { kind: 'user', credentials: { uid: USER, gid: USER, groups: [], bounding: 0 } },
+    });
+    worker.setImageDirectory(scratch.path);
+    const options = { pid: 1, directory: '.', freezeCgroup, channels: [], hasFileLocks: false };
+    return worker.request(dumpRequest(options), 60_000);
+  }
+
+  function stateOf({ pid = 0 }: ChildProcessWithoutNullStreams): unknown[] {
+    return [
+      readFileSync(`/proc/${pid}/syscall`, 'latin1'),
+      readStatusText(pid)?.match(/^(State|TracerPid|SigPnd|ShdPnd|SigBlk):.*/gm),
+    ];
+  }
+
+  async function awaitStop({ pid = 0 }: ChildProcessWithoutNullStreams): Promise<void> {
+    await eventually(
+      () => Promise.resolve(readStat(pid)?.state),
+      (state) => state === 'T',
+    );
+  }
+
+  test('preserves system calls, signals, stops and restartable sequences', async () => {
+    const [i386, source] = [join(scratch.path, 'i386'), join(__dirname, '../fixtures/i386.c')];
+    execFileSync('gcc', ['-m32', '-static', '-nostdlib', '-fno-pie', '-no-pie', '-o', i386, source]);
+    const shell = ['-c', 'trap "exit 5" USR1; echo; read line'];
+    const [signaled, stopped, stopping] = await Promise.all([
+      start('sh', shell),
+      start('sh', shell),
+      start('sh', shell),
+    ]);
+    const unchanged = [
+      signaled,
+      stopped,
+      await start(i386),
+      await start(compileFixture('rseq-spinner', scratch.path)),
+    ];
+    const children = [...unchanged, stopping];
+    stopped.kill('SIGSTOP');
+    await awaitStop(stopped);
+    await Cgroups.freeze(freezeCgroup);
+    signaled.kill('SIGUSR1');
+    stopping.kill('SIGSTOP');
+    const settledStates = (): Promise<string> =>
+      eventually(
+        () => Promise.resolve(unchanged.map(stateOf).join('\n')),
+        (text) => !text.includes('running'),
+      );
+    const before = await settledStates();
+
+    expect(await requestDump()).toBe(CRIU_STATUS);
+    expect(await settledStates()).toBe(before);
+    await awaitStop(stopping); // a frozen process takes its SIGSTOP only because of the injected call
+
+    for (const child of children) child.stdin.write('\n');
+    for (const child of [stopped, stopping]) child.kill('SIGCONT');
+    Cgroups.thaw(freezeCgroup);
+    const exits = await eventually(
+      () => Promise.resolve(children.map((child) => child.exitCode ?? child.signalCode)),
+      (codes) => !codes.includes(null),
+    );
+    expect(exits).toEqual([5, 0, 0, 0, 0]);
+  });
+
+  test("refuses another user's process, and leaves the cgroup frozen", async () => {
+    const { pid } = await start('sh', ['-c', 'echo; read line'], USER + 1);
+    await Cgroups.freeze(freezeCgroup);
+    const reason = explainFailure(scratch.path, 'dump', await requestDump());
+    expect(reason).toContain(`process ${pid} has changed its credentials`);
+    expect(Cgroups.isFrozenItself(freezeCgroup)).toBe(true);
+  });
 });

@@ -1,5 +1,6 @@
 // Tests that need a whole kernel, in a virtual machine with Debian's stock kernel: the suspension of jobs against
-// the OOM killer (memory.sh), automounts (automounts.sh), and the controllers of cgroup v2 (cgroup-limits.sh).
+// the OOM killer (memory.sh), automounts (automounts.sh), the controllers of cgroup v2 (cgroup-limits.sh), and
+// Yama (yama.sh).
 //
 // Run these tests manually and before each release, with `npm run test:machines`.
 import { existsSync } from 'node:fs';
@@ -64,6 +65,17 @@ testInVm(
     ];
     expect(await runInVm('cgroup-limits.sh', 3072)).toContain(
       `${limited.map((name) => `${name}: limited\n`).join('')}task without limits: unlimited\nleftover cgroups: 0\n`,
+    );
+  },
+  TIMEOUT_MS + 60_000,
+);
+
+testInVm(
+  `a user's programs are checkpointed and migrate if Yama restricts ptrace${skipNote}`,
+  async () => {
+    const steps = ['checkpoint at home', 'away', 'remote checkpoint', 'back'];
+    expect(await runInVm('yama.sh', 3072)).toContain(
+      `${steps.map((name) => `${name}: 2 threads, child T\n`).join('')}other tracers are denied\nstatus 0\n32-bit status 0\n`,
     );
   },
   TIMEOUT_MS + 60_000,
