@@ -5,9 +5,8 @@
  * responses to standard output. Each message has a u32 length prefix.
  *
  *   krg-criu-worker --user root|CREDENTIALS [--env NAME=VALUE ...] [--clocks-of PID]
- *                   [--outsider UID:GID:CAPABILITIES] [--freezer CGROUP [--sandbox HOLDER [--launcher
- * ADDRESS]]]
- *                   -- CRIU [ARGS...]
+ *                   [--outsider UID:GID:CAPABILITIES]
+ *                   [--freezer CGROUP [--sandbox HOLDER [--launcher ADDRESS]]] -- CRIU [ARGS...]
  *
  * --launcher is for a tainted tree. A copy of this program then does the work (lib/dump-launcher.h).
  *

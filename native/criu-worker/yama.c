@@ -105,7 +105,9 @@ static bool name_tracer(pid_t tid, uid_t uid, pid_t tracer) {
     struct process_handle process;
     int result = 0;
     if (tgkill(tid, tid, 0) != 0) return true;
-    if (!open_process(&process, (struct process_ref){tid, read_start_ticks(tid), uid})) return false;
+    /* CRIU skips an orphan that is not the user's, and fails for such a process of the tree. */
+    if (!open_process(&process, (struct process_ref){tid, read_start_ticks(tid), uid}))
+        return clear_failure(), true;
     const bool ok =
         shares_pid_namespace(&process) && inject_prctl(tid, PR_SET_PTRACER, (unsigned)tracer, &result);
     close_process(&process);

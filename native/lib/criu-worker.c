@@ -33,12 +33,13 @@ void reset_signals(void) {
 /*
  * Returns a placeholder for the socket, which preload/enter-sandbox.c replaces with the socket once CRIU has
  * dropped CAP_SYS_ADMIN. The dynamic linker skips a preloaded library that fails to load, and the user can
- * cause such a failure with prlimit(2). CRIU then gets no request, and so reads none of the user's images.
+ * cause such a failure with prlimit(2). CRIU then gets no request, and so neither reads the user's images nor
+ * dumps without the library's checks.
  */
 static int withhold_socket(int fd) {
     char number[12];
     snprintf(number, sizeof number, "%d", fd);
-    if (fcntl(fd, F_SETFD, 0) != 0 || setenv("KRG_SOCKET", number, 1) != 0) return -1;
+    if (fcntl(fd, F_SETFD, 0) != 0 || setenv("KRG_CRIU_SOCKET", number, 1) != 0) return -1;
     return open("/dev/null", O_RDONLY);
 }
 
@@ -54,7 +55,8 @@ void swrk_exec(char *const *command, int fd) {
     char number[12];
     size_t count = 0;
     if (!disable_plugins()) return;
-    if (getenv("KRG_SANDBOX") != NULL && (fd = withhold_socket(fd)) < 0) return;
+    const bool needs_library = getenv("KRG_SANDBOX") != NULL || getenv("KRG_PAGE_STREAM") != NULL;
+    if (needs_library && (fd = withhold_socket(fd)) < 0) return;
     while (command[count] != NULL) count++;
     char **arguments = calloc(count + 3, sizeof *arguments);
     if (arguments == NULL) return;

@@ -85,11 +85,12 @@ static bool enter_sandbox(const char *fd_list) {
     return ok;
 }
 
-/* Replaces the placeholder with the RPC socket; see withhold_socket() in lib/criu-worker.c. */
+/* Replaces the placeholder with the RPC socket, if that was withheld; see withhold_socket() in
+ * lib/criu-worker.c. */
 static bool install_socket(int placeholder) {
-    const char *text = preload_getenv("KRG_SOCKET=");
+    const char *text = preload_getenv("KRG_CRIU_SOCKET=");
     long socket, flags = preload_syscall(SYS_fcntl, placeholder, F_GETFD, 0, 0);
-    if (text == NULL) return false;
+    if (text == NULL) return true;
     read_numbers(text, &socket, 1);
     return preload_syscall(SYS_dup3, socket, placeholder, flags == FD_CLOEXEC ? O_CLOEXEC : 0, 0) >= 0 &&
            preload_syscall(SYS_close, socket, 0, 0, 0) == 0;
@@ -98,8 +99,9 @@ static bool install_socket(int placeholder) {
 ssize_t recv(int fd, void *buffer, size_t size, int flags) {
     static bool checked;
     const char *fd_list = checked ? NULL : preload_getenv("KRG_SANDBOX=");
+    const bool is_ready = checked || ((fd_list == NULL || enter_sandbox(fd_list)) && install_socket(fd));
     checked = true;
-    if (fd_list != NULL && !(enter_sandbox(fd_list) && install_socket(fd))) {
+    if (!is_ready) {
         static const char ERROR_TEXT[] = "Error (krg): cannot enter the sandbox\n";
         preload_syscall(SYS_write, 2, (long)ERROR_TEXT, sizeof ERROR_TEXT - 1, 0);
         preload_syscall(SYS_exit_group, EXIT_REFUSED, 0, 0, 0);

@@ -19,7 +19,7 @@
 #include <fcntl.h>
 #include <stdint.h>
 
-bool has_found_landlock;
+static bool has_passed_check; /* the current process is known to be in no Landlock domain */
 
 /* The results of a thread's system calls, or -errno. A call that the thread has not made has the result 0. */
 struct answers {
@@ -51,8 +51,6 @@ static unsigned long outsider_pid(void) {
 }
 
 static bool append(const char *name, const struct answers *answers) {
-    /* In a tree of root's, other credentials can cause the same result. */
-    has_found_landlock |= answers->outsider_access == -EPERM && preload_syscall(SYS_getuid, 0, 0, 0, 0) != 0;
     const long flags = O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC;
     const long fd = preload_syscall(SYS_openat, criu_get_image_dir(), (long)name, flags, 0600);
     if (fd < 0) return false;
@@ -90,12 +88,21 @@ bool query_hidden_state(long tid) {
         !access_registers(PTRACE_GETREGS, tid, &start))
         return true;
     if (is_thread_of(current_pid, tid)) return query_other_thread(name, tid, &start);
+    has_passed_check = false;
     if (!is_criu_call(tid, &start)) return true;
     current_pid = tid;
     const unsigned long outsider = outsider_pid();
     struct answers answers = {.tid = (int32_t)tid};
-    return ask(tid, &start, CALL_PRCTL, PR_GET_MDWE, &answers.mdwe) &&
-           ask(tid, &start, CALL_PRCTL, PR_GET_MEMORY_MERGE, &answers.memory_merge) &&
-           (outsider == 0 || ask(tid, &start, CALL_GET_ROBUST_LIST, outsider, &answers.outsider_access)) &&
-           access_registers(PTRACE_SETREGS, tid, &start) && append(name, &answers);
+    const bool ok =
+        ask(tid, &start, CALL_PRCTL, PR_GET_MDWE, &answers.mdwe) &&
+        ask(tid, &start, CALL_PRCTL, PR_GET_MEMORY_MERGE, &answers.memory_merge) &&
+        (outsider == 0 || ask(tid, &start, CALL_GET_ROBUST_LIST, outsider, &answers.outsider_access)) &&
+        access_registers(PTRACE_SETREGS, tid, &start) && append(name, &answers);
+    has_passed_check = answers.outsider_access == -EFAULT;
+    return ok;
+}
+
+bool may_map_parasite(void) {
+    /* In a tree of root's, a process with other credentials fails the check too. */
+    return has_passed_check || outsider_pid() == 0 || preload_syscall(SYS_getuid, 0, 0, 0, 0) == 0;
 }

@@ -6,7 +6,8 @@
 bool query_hidden_state(long tid);
 
 /*
- * Set once a user's process has been found in a Landlock domain. CRIU must then inject no parasite code,
- * through which the process could take over CRIU, and so leave the domain.
+ * Whether CRIU may map its parasite code into the current process. Through that code, a process in a Landlock
+ * domain could take over CRIU, and so leave the domain. A user's process must therefore have passed the
+ * check.
  */
-extern bool has_found_landlock;
+bool may_map_parasite(void);

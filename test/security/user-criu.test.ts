@@ -223,7 +223,7 @@ test("survives a malformed response from a user's CRIU", async () => {
   const before = await agentPid();
   controlCriu('n2', 'dump', '');
   const script = `#!/bin/bash
-    fd=\${KRG_SOCKET:-\${@: -1}}; dd bs=65536 count=1 <&$fd >/dev/null; env printf '\\017' >&$fd`;
+    fd=\${KRG_CRIU_SOCKET:-\${@: -1}}; dd bs=65536 count=1 <&$fd >/dev/null; env printf '\\017' >&$fd`;
   writeFileSync(pathOn('n2', '/tmp/evil-criu'), script);
   expect(await migrationError(pid, 'n1')).toMatch(refusalText('criu-dump-failed'));
   expect(await agentPid()).toBe(before);
@@ -377,6 +377,15 @@ describe('a dump outside a sandbox', () => {
     await lab.output('n1', ['migrate', '--mode', 'copy', String(pid), 'n2']);
     expect(await outputOf(run, 'echo $text | cksum')).toBe(expected);
     expect(notesOn('n1')).toBe('');
+    run.kill();
+  });
+
+  // The user can make the library fail to load, with prlimit(2).
+  test("gets no request without krg's preloaded library", async () => {
+    const { run, pid } = await startShell();
+    controlCriu('n1', 'dump', `${criu} "$@"; echo $? >$NOTES; kill -9 $$`);
+    expect(await migrationError(pid, 'n2')).toMatch(refusalText('criu-dump-failed'));
+    expect(notesOn('n1')).toMatch(/^[1-9]/);
     run.kill();
   });
 
