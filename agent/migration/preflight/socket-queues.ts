@@ -75,13 +75,14 @@ const RELAY_UIDS: ReadonlySet<number | undefined> = new Set([65533, 65534]); // 
 /**
  * Clears `foreignPeerUid` where a guest's peer is merely one of krg's relays.
  *
- * @param foreignChannels the keys of the guest's channels that lead to another user; undefined for a local tree
+ * @param foreignChannels the keys of the guest's channels that lead to another user
  */
 export function withoutRelayPeers(
+  root: { readonly kind: string },
   descriptors: readonly ProcessFd[],
-  foreignChannels: readonly string[] | undefined,
+  foreignChannels: readonly string[] = [],
 ): readonly ProcessFd[] {
-  if (foreignChannels === undefined) return descriptors;
+  if (root.kind === 'local') return descriptors;
   return descriptors.map(({ pid, fd }) => {
     const isRelay = RELAY_UIDS.has(fd.foreignPeerUid) && !foreignChannels.includes(channelKey('sock', fd));
     return { pid, fd: isRelay ? { ...fd, foreignPeerUid: undefined } : fd };

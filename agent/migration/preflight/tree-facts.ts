@@ -371,7 +371,7 @@ async function gatherFacts(
     ...(await gatherOutsideFacts(processes, descriptors, index, mounts, homeSockets.inodes)),
     ...sharing,
   };
-  const plan = planDescriptors(withoutRelayPeers(descriptors, context.foreignChannels), outside);
+  const plan = planDescriptors(withoutRelayPeers(root, descriptors, context.foreignChannels), outside);
   const renamed = findRenamedStreams(descriptors);
   const staysAtHome = (item: ProcessFd): boolean =>
     sharing.outputFiles.has(descriptorKey(item)) ||

@@ -373,8 +373,7 @@ export class TreeInspector {
     };
     const channels = this.agent.guests.get(root.pid)?.record.channels ?? [];
     const channelKeys = root.kind === 'local' || nested ? undefined : new Set(channels.map(({ key }) => key));
-    const foreignChannels =
-      channelKeys && channels.filter(({ path }) => path === FOREIGN_PEER).map(({ key }) => key);
+    const foreignChannels = channels.filter(({ path }) => path === FOREIGN_PEER).map(({ key }) => key);
     const facts = await gatherTreeFacts(root, { ...context, foreignChannels }, channelKeys, onLarge);
     const blockingReason =
       this.whyConfinedToTree(root) ??
