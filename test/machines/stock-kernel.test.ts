@@ -75,7 +75,7 @@ testInVm(
   async () => {
     const steps = ['checkpoint at home', 'away', 'remote checkpoint', 'back'];
     expect(await runInVm('yama.sh', 3072)).toContain(
-      `${steps.map((name) => `${name}: 2 threads, child T\n`).join('')}other tracers are denied\nstatus 0\n32-bit status 0\n`,
+      `${steps.map((name) => `${name}: 2 threads, child T\n`).join('')}other tracers are denied\nstatus 0\n`,
     );
   },
   TIMEOUT_MS + 60_000,

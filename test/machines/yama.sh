@@ -1,9 +1,8 @@
 #!/bin/bash
 # Runs in the virtual machine of stock-kernel.test.ts. With kernel.yama.ptrace_scope 1, an ordinary user
-# checkpoints and migrates a tree with threads, a stopped child and a zombie, and checkpoints a 32-bit program.
+# checkpoints and migrates a tree with threads, a stopped child and a zombie.
 set -u
 useradd -m anna && echo 1 >/proc/sys/kernel/yama/ptrace_scope || exit
-gcc -m32 -static -nostdlib -fno-pie -no-pie -o /home/anna/i386 test/fixtures/i386.c || exit
 cat >/home/anna/tree.py <<'END'
 import os, signal, subprocess, sys, threading, time
 child, zombie = subprocess.Popen(['sleep', '600']), subprocess.Popen(['true'])
@@ -21,7 +20,7 @@ step() {
   "${@:2}" >/dev/null && echo "$1" >&"${job[1]}" && head -n 1 <&"${job[0]}"
 }
 
-dump_trees() {
+dump_tree() {
   cd /home/anna || return
   coproc job { exec python3 tree.py 2>&1; }
   local pid=$job_PID input=${job[1]}
@@ -34,12 +33,7 @@ dump_trees() {
   exec {input}>&-
   wait "$pid"
   echo "status $?"
-
-  coproc job { exec ./i386 2>&1; }
-  pid=$job_PID
-  read -r <&"${job[0]}" && checkpoint "$pid" >/dev/null && echo >&"${job[1]}" && wait "$pid"
-  echo "32-bit status $?"
 }
 
 bin/krglab exec n1 -- timeout 120 setpriv --reuid=anna --regid=anna --init-groups \
-  bash -c "$(declare -f step dump_trees); dump_trees"
+  bash -c "$(declare -f step dump_tree); dump_tree"
