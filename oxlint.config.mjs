@@ -171,11 +171,12 @@ const onRootsOwnFiles = [
   'migration/common/suspended-images',
   'migration/common/tree-manifest',
   'migration/home/suspended-files',
-  'migration/home/path-owners',
+  'migration/common/path-owners',
   'migration/home/tree-suspension',
   'migration/source/suspension-dump',
   'migration/source/precopy',
   'migration/source/freezer-link',
+  'migration/source/watched-paths',
   'migration/recovery/leftovers',
   // These access only directories that were verified to be writable by root alone.
   'checkpoint/root-owned-directory',

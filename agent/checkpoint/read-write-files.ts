@@ -19,7 +19,7 @@ import {
   formatUserArg,
   listWritablePaths,
   splitIntoBatches,
-} from '../migration/home/open-file-backups';
+} from '../migration/common/open-file-backups';
 import { SYSTEM_ACTOR } from '../platform/native/may-signal';
 import { MAX_DESCRIPTORS, type FoundFile } from '../platform/native/user-files';
 import type { AgentContext } from '../context';

@@ -25,8 +25,8 @@ import { createFinalDirectory } from '../platform/criu/pre-dump-rounds';
 import { connectSender } from '../migration/common/data-link';
 import { listenForData } from '../migration/target/receive-images';
 import { findWrittenByOthers } from '../migration/home/appended-files';
-import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migration/home/open-file-backups';
-import { findPathOwners, storePathOwners, type PathOwners } from '../migration/home/path-owners';
+import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migration/common/open-file-backups';
+import { findPathOwners, storePathOwners, type PathOwners } from '../migration/common/path-owners';
 import { applyHomeRecord, type RecordedTree } from '../migration/common/sanitize-description';
 import { usesHomeFilesDirectly, withHomeSettings } from '../migration/trees/taint';
 import {

@@ -41,7 +41,7 @@ import {
   type StoredCheckpoint,
   type Manifest,
 } from './store';
-import { checkPathOwners } from '../migration/home/path-owners';
+import { checkPathOwners } from '../migration/common/path-owners';
 import { checkCallerMayRestart } from './restart-permissions';
 import type { RunClient } from '../scheduling/remote-exec/run-client';
 import type { Caller } from '../platform/native/peer-credentials';

@@ -31,7 +31,7 @@ import {
 import { restartJob } from '../../agent/checkpoint/jobs/auto-restart';
 import { collectJobFileNames, JobFileSnapshotter } from '../../agent/checkpoint/read-write-files';
 import { CheckpointSource } from '../../agent/migration/home/checkpoint-source';
-import { isBackupName } from '../../agent/migration/home/open-file-backups';
+import { isBackupName } from '../../agent/migration/common/open-file-backups';
 import { manifestOf } from '../helpers/tree-manifest';
 import { storeManifest } from '../../agent/migration/common/tree-manifest';
 import { UserFiles } from '../../agent/platform/native/user-files';

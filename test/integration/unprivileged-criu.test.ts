@@ -5,7 +5,7 @@ import { execFileSync, spawn, type ChildProcessWithoutNullStreams } from 'node:c
 import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { dumpRequest, explainFailure } from '../../agent/platform/criu/criu';
+import { dumpRequest } from '../../agent/platform/criu/criu';
 import { CriuWorker } from '../../agent/platform/criu/worker';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { findCgroup2Mount, readStat, readStatusText } from '../../agent/platform/linux/proc/proc';
@@ -51,7 +51,7 @@ describe('naming the tracer of frozen processes', () => {
     const worker = new CriuWorker({
       nativeDirectory: join(__dirname, '../../native/build'),
       commandPrefix: [],
-      command: ['bash', '-c', `head -c 1 <&$1 && exit ${CRIU_STATUS}`],
+      command: ['bash', '-c', `head -c 1 <&$KRG_CRIU_SOCKET && exit ${CRIU_STATUS}`],
       environment: ['KRG_ASSUME_YAMA=1'],
       owner: { kind: 'user', credentials: { uid: USER, gid: USER, groups: [], bounding: 0 } },
     });
@@ -116,11 +116,12 @@ describe('naming the tracer of frozen processes', () => {
     expect(exits).toEqual([5, 0, 0, 0, 0]);
   });
 
-  test("refuses another user's process, and leaves the cgroup frozen", async () => {
-    const { pid } = await start('sh', ['-c', 'echo; read line'], USER + 1);
+  test("injects nothing into another user's process, and leaves the cgroup frozen", async () => {
+    const child = await start('sh', ['-c', 'echo; read line'], USER + 1);
     await Cgroups.freeze(freezeCgroup);
-    const reason = explainFailure(scratch.path, 'dump', await requestDump());
-    expect(reason).toContain(`process ${pid} has changed its credentials`);
+    child.kill('SIGSTOP'); // an injected call would consume the signal
+    expect(await requestDump()).toBe(CRIU_STATUS);
+    expect(readStatusText(Number(child.pid))).toMatch(/^ShdPnd:\t0+40000$/m);
     expect(Cgroups.isFrozenItself(freezeCgroup)).toBe(true);
   });
 });

@@ -17,10 +17,10 @@ const RESTART = '#!/bin/sh\nfor output; do :; done\necho "$output"\necho ok >&3\
 jest.mock('../../agent/checkpoint/jobs/accounts', () => ({
   revalidateCredentials: (_directory: string, user: unknown) => Promise.resolve({ ok: true, value: user }),
 }));
-jest.mock('../../agent/migration/home/open-file-backups', () => ({
+jest.mock('../../agent/migration/common/open-file-backups', () => ({
   recreateOpenFiles: () => Promise.resolve(),
 }));
-jest.mock('../../agent/migration/home/path-owners', () => ({ checkPathOwners: () => Promise.resolve() }));
+jest.mock('../../agent/migration/common/path-owners', () => ({ checkPathOwners: () => Promise.resolve() }));
 
 let scratch: ReturnType<typeof scratchDirectory>;
 

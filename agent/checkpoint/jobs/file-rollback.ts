@@ -7,7 +7,7 @@ import { READ_WRITE_DIRECTORY, type StoredCheckpoint } from '../store';
 import { appendedFiles, writtenFiles } from '../../platform/criu/images';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { findWrittenByOthers } from '../../migration/home/appended-files';
-import { formatUserArg, listWritablePaths, splitIntoBatches } from '../../migration/home/open-file-backups';
+import { formatUserArg, listWritablePaths, splitIntoBatches } from '../../migration/common/open-file-backups';
 import type { AgentContext } from '../../context';
 import { ANY_CHANGE_MS, type OtherJobsFiles } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';

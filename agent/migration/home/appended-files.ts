@@ -11,7 +11,7 @@ import { compareFiles } from '../preflight/file-identity';
 import { liveThreadOf } from '../preflight/process-limits';
 import type { AgentContext } from '../../context';
 import { readStoredDescription } from '../common/tree-manifest';
-import { createWriteCheck, formatUserArg } from './open-file-backups';
+import { createWriteCheck, formatUserArg } from '../common/open-file-backups';
 import { userOf } from '../../../proto/owner';
 
 /** The same limit as in krg-restart. Also bounds the work for a remote node's images, which can list any number. */

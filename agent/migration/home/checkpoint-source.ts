@@ -23,8 +23,8 @@ import { sendRound } from '../common/round-transfer';
 import { readStoredDescription, readStoredManifest, sendManifest } from '../common/tree-manifest';
 import { truncateAppendedFiles, whyTooManyAppended } from './appended-files';
 import { describeStoredDump, type MigrationSource } from './migration-source';
-import { isBackupName, recreateOpenFiles } from './open-file-backups';
-import { assertPathOwners } from './path-owners';
+import { isBackupName, recreateOpenFiles } from '../common/open-file-backups';
+import { assertPathOwners } from '../common/path-owners';
 import { rollBackFiles } from './roll-back-files';
 import { userOf } from '../../../proto/owner';
 

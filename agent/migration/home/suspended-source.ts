@@ -21,7 +21,7 @@ import { readStoredManifest, sendManifest, type TreeManifest } from '../common/t
 import type { MigrationPlan } from '../protocol/home-record';
 import { rejectOnTransferFailure } from './checkpoint-source';
 import { describeStoredDump, readDescription, type MigrationSource } from './migration-source';
-import { assertPathOwners } from './path-owners';
+import { assertPathOwners } from '../common/path-owners';
 import { findReplacedFile } from './suspended-files';
 
 type Dependencies = Pick<

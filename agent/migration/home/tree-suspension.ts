@@ -23,7 +23,7 @@ import type { RemoteTree } from '../trees/remote-tree';
 import { buildCommitRecord } from './commit-record';
 import { RunningTreeSource } from './migration-source';
 import { reopenedPaths } from '../../platform/criu/images';
-import { findPathOwners, storePathOwners } from './path-owners';
+import { findPathOwners, storePathOwners } from '../common/path-owners';
 import { recordFileIdentities } from './suspended-files';
 import { MEMORY_DIRECTORY } from './suspended-source';
 import type { FrozenOriginals } from './tree-migration';

@@ -129,9 +129,8 @@ export async function runDump(
   stepTimer.end('dump');
   const answers = takeAnswers(tree.directory);
   const confined = dumpedLandlockReason(tree, root, criu.outsider, answers, waits);
-  // The dump ends at the first process in a Landlock domain.
-  if (status !== 0 && confined?.code !== 'process-confined')
-    return dumpRefusal(pid, root.stat.comm, explainFailure(tree.directory, 'dump', status));
+  if (status !== 0)
+    return dumpRefusal(pid, root.stat.comm, explainFailure(tree.directory, 'dump', status), confined);
   if (confined !== undefined) return confined;
   writePrctlCalls(tree.directory, threadCalls, answers);
   if (isLazy) clearLazyFlags(tree.directory);
@@ -180,8 +179,9 @@ async function readAllThreadCalls(threads: ReadonlyMap<number, ThreadWait>): Pro
   return calls;
 }
 
-// Only kcmp(2) reveals a shared address space, and the case is too rare to check for each migration.
-function dumpRefusal(pid: number, comm: string, error: string): Refusal {
+function dumpRefusal(pid: number, comm: string, error: string, confined: Refusal | undefined): Refusal {
+  if (confined?.code === 'process-confined') return confined; // the dump ends at such a process
+  // Only kcmp(2) reveals a shared address space, and the case is too rare to check for each migration.
   return error.startsWith("Can't make VM id")
     ? cannotMigrate(pid, comm, refusal('shared-address-space'))
     : refusal('criu-dump-failed', { pid, comm, error });

@@ -73,7 +73,7 @@ import { measureSleeps } from '../../platform/linux/task-clocks';
 import { withWatchedPaths } from './watched-paths';
 import { readWaits } from './thread-waits';
 import { suspensionDirectory } from '../common/suspended-images';
-import { findPathOwners, storePathOwners } from '../home/path-owners';
+import { findPathOwners, storePathOwners } from '../common/path-owners';
 import { reopenedPaths } from '../../platform/criu/images';
 import { heldTree } from './memory-holds';
 import { assertSuspendable, saveForSuspension } from './suspension-dump';

@@ -6,7 +6,7 @@ import { Restarts } from '../../../../agent/checkpoint/restarts';
 import { MANIFEST_FORMAT, type Manifest } from '../../../../agent/checkpoint/store';
 import { writeChecksums } from '../../../../agent/platform/criu/checksums';
 
-jest.mock('../../../../agent/migration/home/path-owners', () => ({ checkPathOwners: jest.fn() }));
+jest.mock('../../../../agent/migration/common/path-owners', () => ({ checkPathOwners: jest.fn() }));
 
 const PID = 4_194_303; // a PID that is not in use
 const manifest: Manifest = {
