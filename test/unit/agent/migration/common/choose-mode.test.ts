@@ -64,7 +64,7 @@ test('chooses copy if the target reports that post-copy is unavailable', () => {
     bandwidth: new Bandwidth(),
     dirtyRates: new DirtyRates(),
     peers: { self: {} },
-    criuFeatures: { has: () => false },
+    criuFeatures: { canPrecopy: () => false },
   } as unknown as AgentContext;
   const chosenMode = (noPostcopyReason: string): string | undefined => {
     const candidate = {
@@ -135,7 +135,7 @@ describe('CRIU feature probe', () => {
   test('enables and logs pre-copy if the kernel tracks dirty pages', async () => {
     expect(await probeFeatures('[ "$*" = "check --feature mem_dirty_track" ]')).toEqual({
       has: true,
-      notes: ['pre-copy is available'],
+      notes: ["pre-copy is available only for root's processes"],
     });
   });
 

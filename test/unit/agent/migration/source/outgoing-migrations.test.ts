@@ -16,7 +16,7 @@ test('starts CRIU for the root process of a guest tree, but not for a descendant
     guests: { get: (pid: number) => (pid === ROOT ? {} : undefined) },
     failpoints: { isOverridden },
     peers: { self: { id: 1 } },
-    table: { byPid: (pid: number) => ({ pid, kind: 'guest' }) },
+    table: { byPid: (pid: number) => ({ pid, outerPid: process.pid, kind: 'guest' }) },
   } as unknown as AgentContext;
   const migrations = new OutgoingMigrations(
     agent,

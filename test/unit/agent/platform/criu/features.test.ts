@@ -13,6 +13,6 @@ test('retries a probe that timed out', async () => {
   const features = new CriuFeatures([program], journal, ['false'], { timeoutMs: 1000, retryMs: 10 });
   await features.probe();
   expect(features.has(DIRTY_TRACKING)).toBe(true);
-  expect(journalLines).toEqual(['pre-copy is available']);
+  expect(journalLines).toEqual(["pre-copy is available only for root's processes"]);
   rmSync(directory, { recursive: true });
 });
