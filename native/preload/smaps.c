@@ -112,7 +112,8 @@ int openat64(int dir_fd, const char *path, int flags, ...) {
     va_start(arguments, flags);
     long mode = (flags & (O_CREAT | O_TMPFILE)) != 0 ? va_arg(arguments, int) : 0;
     va_end(arguments);
-    const bool is_parasite_memory = flags == O_RDWR && (is_descriptor_name(path) || is_map_files_name(path));
+    /* CRIU opens fd/N or map_files/RANGE, relative to /proc/PID. */
+    const bool is_parasite_memory = (flags & (O_ACCMODE | O_CREAT)) == O_RDWR && dir_fd != AT_FDCWD;
     if (is_parasite_memory && !may_map_parasite()) return (int)preload_set_errno(-EPERM);
     const uint32_t image = streamed_image_number(path, flags);
     if (image != 0) return (int)preload_set_errno(open_streamed_image(image));

@@ -5,6 +5,7 @@ import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_pr
 import { once } from 'node:events';
 import {
   chmodSync,
+  copyFileSync,
   existsSync,
   mkdtempSync,
   readdirSync,
@@ -254,3 +255,20 @@ test('krg-inject puts its code into the executed file, and into no library', asy
   );
   expect([...code].filter(([, , size]) => size !== '0').map(([, path]) => path)).toEqual([loader]);
 });
+
+// A process can delay the check for Landlock, and can choose which of the two files CRIU opens.
+test.each(['fd/3', 'map_files/1000-2000'])(
+  "a user's CRIU does not open %s for its parasite code before the check for Landlock",
+  (name) => {
+    const script = `import os, tempfile
+with tempfile.TemporaryDirectory() as proc:
+    os.chdir(proc); os.mkdir(os.path.dirname('${name}')); os.mknod('${name}')
+    os.open('${name}', os.O_RDWR, dir_fd=os.open('.', os.O_PATH))`;
+    const env = { LD_PRELOAD: join(scratch.path, 'krg-skip.so'), KRG_OUTSIDER: '1' };
+    copyFileSync(join(native, 'krg-skip.so'), env.LD_PRELOAD); // the user may be unable to read the checkout
+    const options = { uid: ATTACKER, gid: ATTACKER, cwd: '/', env, encoding: 'utf8' } as const;
+    expect(spawnSync('/usr/bin/python3', ['-c', script], options).stderr).toContain(
+      `Operation not permitted: '${name}'`,
+    );
+  },
+);
