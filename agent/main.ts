@@ -2,14 +2,12 @@
 import { setFlagsFromString } from 'node:v8';
 import { disableInspectorSignal } from '../proto/inspector-signal';
 import { loadBundle } from './bundle';
-import { RUN_TIME_FLAG } from './platform/config/node-flags';
-import { optimizeReluctantly } from './platform/daemon/optimizing-compiler';
+import { runTimeFlags } from './platform/config/node-flags';
 import { setProcessTitle } from './platform/linux/process-title';
 
 disableInspectorSignal(process);
 setProcessTitle('krgd', process.argv.slice(2));
 const { krgd } = loadBundle();
 // After loading, because V8 rejects a code cache that was created with other flags.
-setFlagsFromString(RUN_TIME_FLAG);
-optimizeReluctantly();
+for (const flag of runTimeFlags(process.versions.v8)) setFlagsFromString(flag);
 krgd.start();

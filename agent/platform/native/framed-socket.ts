@@ -5,7 +5,6 @@ import type { Socket } from 'node:net';
 import { coalesceQueuedChunks } from '../daemon/coalesce-chunks';
 import { encodeFrame, FRAME, FrameReader, type ReceivedFrame } from './frames';
 import { collectGarbage } from '../daemon/garbage-collector';
-import { optimizeForBurst } from '../daemon/optimizing-compiler';
 import { Throttle, type TimeBudget } from '../daemon/throttle';
 
 // `send` signals backpressure above this many buffered bytes. The value is far above the socket's own
@@ -142,13 +141,12 @@ const GC_INTERVAL_BYTES = 12 << 20;
 let bytesSinceGc = 0;
 
 /**
- * Counts bytes that were received in newly allocated buffers. Every `GC_INTERVAL_BYTES`, forces a minor
- * garbage collection, and lets V8 optimize the forwarding code.
+ * Counts bytes that were received in newly allocated buffers, and forces a minor garbage collection every
+ * `GC_INTERVAL_BYTES`.
  */
 export function countForwardedBytes(bytes: number): void {
   bytesSinceGc += bytes;
   if (bytesSinceGc < GC_INTERVAL_BYTES) return;
   bytesSinceGc = 0;
   collectGarbage('minor');
-  optimizeForBurst();
 }
