@@ -79,7 +79,8 @@ test.each(['krgtop', 'krgrun'])('%s --help works without the native build', asyn
 test('the demo balances six tasks over rootless agents, and every result is correct', async () => {
   const demo = start('node', 'dist/lab/demo/main.js', '--seconds', '1');
   const { code, stdout, stderr } = await demo.result(280_000);
-  expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+  if (code !== 0) throw new Error(`the demo exited with ${code}:\n${stdout}${stderr}`);
+  expect(stderr).toBe('');
   expect(stdout.split('\n')[0]).toBe(
     `Missing: ${MISSING}. Using 3 rootless agents and JavaScript tasks instead.`,
   );
