@@ -120,7 +120,7 @@ describe('a process that waits inside execve', () => {
 
   test('costs one reader, however often the process is read', () => {
     for (let count = 0; count < 100; count++)
-      expect([readIoBytes(pid), readThreadSyscall(pid, pid, 1)]).toEqual([undefined, undefined]);
+      expect([readIoBytes(pid), readThreadSyscall(pid, pid)]).toEqual([undefined, undefined]);
     expect(readers()).toHaveLength(2); // the abandoned reader and its successor
   });
 

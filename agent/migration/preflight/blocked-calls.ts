@@ -22,7 +22,7 @@ function blockedThreads(processes: readonly NodeProcess[]): (ThreadSyscall & { p
     for (const tid of tids.slice(0, MAX_THREADS_CHECKED - threads.length)) threads.push({ process, tid });
   }
   return threads.flatMap(({ process, tid }) => {
-    const call = readThreadSyscall(process.outerPid, tid, 1);
+    const call = readThreadSyscall(process.outerPid, tid);
     return call === undefined ? [] : [{ ...call, process }];
   });
 }

@@ -13,7 +13,7 @@ import { execFile, ProgramFailure } from '../../platform/linux/child-process';
 import { listTasks, readProcLink } from '../../platform/linux/proc/proc';
 import { processRef, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 import {
-  readThreadSyscall,
+  FrozenSyscallReader,
   readVoluntarySwitches,
   type ThreadSyscall,
 } from '../../platform/linux/proc/threads';
@@ -78,9 +78,9 @@ export async function continueCutCalls(
   timeoutMs = TIMEOUT_MS,
 ): Promise<RepairedCalls> {
   const sandbox = sandboxOf(agent, processes[0]);
-  const blocked = await readBlockedThreads(processes);
+  const { blocked, isComplete } = await readBlockedThreads(processes);
   const deadlineMs = performance.now() + timeoutMs;
-  let hasTimedOut = false;
+  let hasTimedOut = !isComplete;
   const repair = async (ref: ProcessRef, options: readonly string[]): Promise<string> => {
     const timeout = Math.floor(deadlineMs - performance.now());
     hasTimedOut ||= timeout <= 0;
@@ -115,19 +115,23 @@ export async function continueCutCalls(
 
 async function readBlockedThreads(
   processes: readonly NodeProcess[],
-): Promise<Map<NodeProcess, BlockedThread[]>> {
-  const found = new Map<NodeProcess, BlockedThread[]>();
-  let count = 0;
+): Promise<{ blocked: Map<NodeProcess, BlockedThread[]>; isComplete: boolean }> {
+  let isComplete = true;
+  const blocked = new Map<NodeProcess, BlockedThread[]>();
+  const reader = new FrozenSyscallReader();
   for (const process of processes) {
     const threads: BlockedThread[] = [];
     for (const tid of listTasks(process.outerPid)) {
-      if (++count % THREADS_PER_STEP === 0) await yieldToEventLoop();
-      const call = readThreadSyscall(process.outerPid, tid);
-      if (call !== undefined) threads.push({ ...call, tid });
+      try {
+        const call = await reader.read(process.outerPid, tid);
+        if (call !== undefined) threads.push({ ...call, tid });
+      } catch {
+        isComplete = false;
+      }
     }
-    found.set(process, threads);
+    blocked.set(process, threads);
   }
-  return found;
+  return { blocked, isComplete };
 }
 
 async function recordSleepStarts(

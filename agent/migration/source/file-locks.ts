@@ -190,12 +190,12 @@ export async function classifyPersistentLocks(
  */
 export async function freezeWithoutLocks(
   root: NodeProcess,
-  { freeze, thaw }: { readonly freeze: () => Promise<void>; readonly thaw: () => void },
+  { freeze, thaw }: { readonly freeze: () => Promise<void>; readonly thaw: () => Promise<void> },
   findLock: BlockingLockFinder,
 ): Promise<void> {
   let lock = await findLock();
   for (let attempts = 1; lock !== undefined && attempts < maxFreezeAttemptsFor(lock); attempts++) {
-    thaw();
+    await thaw();
     await pause(Math.random() * MAX_JITTER_MS);
     await freeze();
     lock = await findLock();

@@ -174,7 +174,7 @@ export async function freezeTree(
   if (tree.hold === 'taken-over') Cgroups.thaw(tree.freezeCgroup);
   const recheckLandlock = await checkForLandlock(agent, root);
   const freeze = (): Promise<void> => freezeWhenDumpable(agent, tree, root);
-  const thaw = (): void => thawBriefly(agent, tree.freezeCgroup, root);
+  const thaw = (): Promise<void> => thawBriefly(agent, tree.freezeCgroup, root);
   await freeze();
   if (findLock !== undefined) await freezeWithoutLocks(root, { freeze, thaw }, findLock);
   if (tree.record.isOriginal) inheritOrigins(agent.table, frozen, tree, root);
@@ -285,7 +285,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
       const isTooEarly =
         (await findVforkParent(processes)) !== undefined || (mayRunFurther && mayCompareDevices(processes));
       if (!isTooEarly && !(await hasUnacceptedConnection(agent, processes))) return;
-      thawBriefly(agent, cgroup, root);
+      await thawBriefly(agent, cgroup, root);
     }
     await pause(RETRY_DELAY_MS * round);
   }
@@ -307,8 +307,12 @@ async function freezeOrRefuse(cgroup: string, root: NodeProcess): Promise<void> 
 
 // Thaws a tree that will be frozen again shortly. First records the interrupted system calls, which the
 // kernel does not report afterward.
-function thawBriefly({ sleepTimes, table }: Dependencies, cgroup: string, root: NodeProcess): void {
-  recordInterruptedWaits(
+async function thawBriefly(
+  { sleepTimes, table }: Dependencies,
+  cgroup: string,
+  root: NodeProcess,
+): Promise<void> {
+  await recordInterruptedWaits(
     sleepTimes,
     table.treeOf(root).map(({ outerPid }) => outerPid),
   );

@@ -52,7 +52,7 @@ export class MemoryHolds {
       });
       tree.hold = 'freezing';
       await freezeTree(this.agent, this.frozen, tree, root);
-      recordInterruptedWaits(
+      await recordInterruptedWaits(
         sleepTimes,
         table.treeOf(root).map(({ outerPid }) => outerPid),
       );

@@ -27,7 +27,7 @@ import {
   roundDirectory,
 } from '../../platform/criu/pre-dump-rounds';
 import { wouldFailWithEintr } from '../../platform/criu/syscall-restart';
-import { readThreadSyscall } from '../../platform/linux/proc/threads';
+import { FrozenSyscallReader } from '../../platform/linux/proc/threads';
 import { withFreezerAccess } from './freezer-link';
 import { estimateMemory } from '../common/choose-mode';
 import { sandboxOf } from '../trees/tree-sandbox';
@@ -273,16 +273,18 @@ async function freezeOutsideTimedWait(
 ): Promise<void> {
   for (let attempts = 1; attempts <= MAX_ATTEMPTS; attempts++) {
     await freezeTree(agent, frozen, tree, root);
-    if (
-      !agent.table
-        .treeOf(root)
-        .some(({ outerPid }) => wouldFailWithEintr(readThreadSyscall(outerPid, outerPid)))
-    )
-      return;
+    if (!(await hasTimedWait(agent.table.treeOf(root)))) return;
     Cgroups.thaw(tree.freezeCgroup);
     await pause(RETRY_DELAY_MS * attempts);
   }
   throw new Error('the main thread is always in a timed wait, which a pre-copy round would interrupt');
+}
+
+async function hasTimedWait(processes: readonly NodeProcess[]): Promise<boolean> {
+  const reader = new FrozenSyscallReader();
+  for (const { outerPid } of processes)
+    if (wouldFailWithEintr(await reader.read(outerPid, outerPid))) return true;
+  return false;
 }
 
 // Runs CRIU's pre-dump, and resolves when the images are complete. Calls `onDetached` as soon as CRIU has

@@ -22,6 +22,7 @@ import { TimeSlice } from '../../platform/daemon/time-slice';
 import { clocksOf } from '../../platform/linux/proc/clocks';
 import { listTasks, readProcLink } from '../../platform/linux/proc/proc';
 import {
+  FrozenSyscallReader,
   readThreadSyscall,
   readSignals,
   readThreadTimes,
@@ -62,11 +63,15 @@ export async function confirmSleeps(sleepTimes: SleepTimes, outerPids: readonly 
  * Records each thread's current system call before a brief thaw. After the thaw, the kernel reports only
  * restart_syscall, and not the original call.
  */
-export function recordInterruptedWaits(sleepTimes: SleepTimes, outerPids: readonly number[]): void {
+export async function recordInterruptedWaits(
+  sleepTimes: SleepTimes,
+  outerPids: readonly number[],
+): Promise<void> {
+  const reader = new FrozenSyscallReader();
   const nowMs = performance.now();
   for (const outerPid of outerPids)
     for (const tid of listTasks(outerPid)) {
-      const { call, restartedSyscall, asleepMs } = readWait(sleepTimes, outerPid, tid, nowMs);
+      const { call, restartedSyscall, asleepMs } = await readWait(reader, sleepTimes, outerPid, tid, nowMs);
       if (call === undefined) continue;
       const number = restartedSyscall ?? call.number;
       sleepTimes.recordInterrupted(tid, { call: { ...call, number }, startMs: nowMs - asleepMs });
@@ -85,7 +90,7 @@ export function pickThreadToInterrupt(
   outerPid: number,
 ): { readonly tid: number; readonly asleepMs: number } {
   const tids = listTasks(outerPid).slice(0, MAX_THREADS_CHECKED);
-  const running = tids.find((tid) => readThreadSyscall(outerPid, tid, 1) === undefined);
+  const running = tids.find((tid) => readThreadSyscall(outerPid, tid) === undefined);
   if (running !== undefined) return { tid: running, asleepMs: 0 };
   const [tid = outerPid] = tids;
   return { tid, asleepMs: recordRunningWait(sleepTimes, outerPid, tid) };
@@ -98,7 +103,7 @@ export function pickThreadToInterrupt(
  */
 export function recordRunningWait(sleepTimes: SleepTimes, outerPid: number, tid: number): number {
   const nowMs = performance.now();
-  const call = readThreadSyscall(outerPid, tid, 1);
+  const call = readThreadSyscall(outerPid, tid);
   if (call === undefined) return 0;
   const earlier = sleepTimes.interruptedCall(tid, call);
   const times = readThreadTimes(outerPid, tid);
@@ -107,13 +112,14 @@ export function recordRunningWait(sleepTimes: SleepTimes, outerPid: number, tid:
   return nowMs - startMs;
 }
 
-function readWait(
+async function readWait(
+  reader: FrozenSyscallReader,
   sleepTimes: SleepTimes,
   outerPid: number,
   tid: number,
   nowMs: number,
-): Pick<ThreadWait, 'call' | 'restartedSyscall' | 'asleepMs'> {
-  const call = readThreadSyscall(outerPid, tid);
+): Promise<Pick<ThreadWait, 'call' | 'restartedSyscall' | 'asleepMs'>> {
+  const call = await reader.read(outerPid, tid);
   const earlier = call === undefined ? undefined : sleepTimes.interruptedCall(tid, call);
   if (earlier !== undefined)
     return { call, restartedSyscall: earlier.call.number, asleepMs: nowMs - earlier.startMs };
@@ -140,11 +146,12 @@ export async function readWaits(
   const nowMs = performance.now();
   const { monotonicUs } = clocksOf(outerPids[0] ?? 0); // a tree has one time namespace
   const waits = new Map<number, ThreadWait>();
+  const reader = new FrozenSyscallReader();
   for (const outerPid of outerPids) {
     for (const tid of listTasks(outerPid)) {
       const signals = readSignals(outerPid, tid);
       if (signals === undefined) continue;
-      const wait = readWait(sleepTimes, outerPid, tid, nowMs);
+      const wait = await readWait(reader, sleepTimes, outerPid, tid, nowMs);
       waits.set(signals.innerTid, {
         ...wait,
         asleepMs: Math.max(wait.asleepMs, nowMs - (sleepStartsMs?.get(tid) ?? nowMs)),

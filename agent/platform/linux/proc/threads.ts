@@ -1,5 +1,7 @@
 // Reads the per-thread files of /proc for the agent: CPU times, signal masks and the current system call. The
 // functions that read one thread return undefined if the thread has exited.
+import { setTimeout as pause } from 'node:timers/promises';
+import { TimeSlice } from '../../daemon/time-slice';
 import { readLockedFile } from './exec-locked-entries';
 import { attempt, listTasks, type ProcStat } from './proc';
 import { readProcFile, readStatusFile } from './read-text';
@@ -81,27 +83,46 @@ export interface ThreadSyscall {
   readonly args: readonly bigint[];
 }
 
-const OFF_CPU_TRIES = 200;
-const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4)); // for a synchronous sleep with Atomics.wait
+/** Returns the system call in which a thread is blocked, or undefined if there is none. */
+export function readThreadSyscall(pid: number, tid: number): ThreadSyscall | undefined {
+  return parseSyscall(readSyscallFile(pid, tid));
+}
 
-/**
- * Returns the system call in which a frozen thread is blocked, or undefined if there is none.
- *
- * The kernel counts a thread as frozen shortly before the thread leaves its CPU, and reports "running" until
- * then. On a busy machine this lasts milliseconds, and the thread may need the caller's CPU. The function
- * therefore sleeps for 1 ms between at most `maxAttempts` reads. Pass 1 for a thread that is not frozen.
- */
-export function readThreadSyscall(
-  pid: number,
-  tid: number,
-  maxAttempts = OFF_CPU_TRIES,
-): ThreadSyscall | undefined {
-  const readSyscallFile = (): string => readLockedFile(pid, `task/${tid}/syscall`) ?? '';
-  let text = readSyscallFile();
-  for (let tries = 1; text.startsWith('running') && tries < maxAttempts; tries++) {
-    Atomics.wait(SLEEP_CELL, 0, 0, 1);
-    text = readSyscallFile();
-  }
+function readSyscallFile(pid: number, tid: number): string {
+  return readLockedFile(pid, `task/${tid}/syscall`) ?? '';
+}
+
+function parseSyscall(text: string): ThreadSyscall | undefined {
   const [number = '', ...args] = text.trim().split(' ');
   return /^\d+$/.test(number) ? { number: Number(number), args: args.map(BigInt) } : undefined;
+}
+
+const MAX_RETRIES_PER_TREE = 5000;
+
+/**
+ * Reads the system calls of one frozen tree's threads, without blocking the event loop.
+ *
+ * The kernel counts a thread as frozen shortly before the thread leaves its CPU, and reports "running" until
+ * then. On a busy machine this lasts milliseconds, so the reader retries once per millisecond. A hostile tree
+ * can keep any number of threads running, so all threads share one limit on the retries.
+ */
+export class FrozenSyscallReader {
+  private readonly timeSlice = new TimeSlice();
+
+  constructor(private retriesLeft = MAX_RETRIES_PER_TREE) {}
+
+  /**
+   * Resolves with the system call in which a thread is blocked, or with undefined if there is none.
+   *
+   * @throws if the thread is still running after the last retry
+   */
+  async read(pid: number, tid: number): Promise<ThreadSyscall | undefined> {
+    await this.timeSlice.yieldIfExpired();
+    for (;;) {
+      const text = readSyscallFile(pid, tid);
+      if (!text.startsWith('running')) return parseSyscall(text);
+      if (this.retriesLeft-- <= 0) throw new Error('a thread of the frozen process tree keeps running');
+      await pause(1);
+    }
+  }
 }

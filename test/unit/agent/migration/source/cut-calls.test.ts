@@ -6,7 +6,7 @@ import { continueCutCalls } from '../../../../../agent/migration/source/cut-call
 
 // Every thread is blocked in writev(2).
 jest.mock('../../../../../agent/platform/linux/proc/threads', () => ({
-  readThreadSyscall: () => ({ number: 20, args: [] }),
+  FrozenSyscallReader: jest.fn(() => ({ read: () => ({ number: 20, args: [] }) })),
   readVoluntarySwitches: () => 0,
 }));
 
