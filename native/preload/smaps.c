@@ -23,11 +23,13 @@ __attribute__((visibility("default"))) int openat64(int dir_fd, const char *path
 
 enum { MAX_PATH = 4096 };
 
+static bool has_prefix(const char *text, const char *prefix) {
+    while (*prefix != '\0' && *text == *prefix) text++, prefix++;
+    return *prefix == '\0';
+}
+
 static bool is_smaps(const char *path) {
-    static const char NAME[] = "smaps";
-    size_t at = 0;
-    while (at < sizeof NAME && path[at] == NAME[at]) at++;
-    return at == sizeof NAME;
+    return has_prefix(path, "smaps") && path[sizeof "smaps" - 1] == '\0';
 }
 
 /* Returns true for a name of the form "START-END", as in /proc/PID/map_files. */
@@ -38,7 +40,7 @@ static bool is_map_files_name(const char *path) {
 
 /* Returns true for a name of the form "fd/N", through which CRIU reads a deleted file. */
 static bool is_descriptor_name(const char *path) {
-    return path[0] == 'f' && path[1] == 'd' && path[2] == '/';
+    return has_prefix(path, "fd/");
 }
 
 /*
@@ -106,6 +108,25 @@ static long open_after_eacces(int dir_fd, const char *path, int flags) {
     return needs_no_contents && preload_getenv("KRG_SANDBOX=") == NULL ? fd : reopen_own_file(fd, flags);
 }
 
+/*
+ * Whether root's CRIU is about to run its parasite code in a process whose real user is not root. The process
+ * could take over CRIU through that code. The agent checks the tree too, but only now has ptrace stopped the
+ * process.
+ */
+static bool is_foreign_to_root(int dir_fd, const char *path) {
+    static const char ROOT_LINE[] = "\nUid:\t0\t";
+    char status[512] = {0};
+    if (preload_syscall(SYS_getuid, 0, 0, 0, 0) != 0 ||
+        !(is_descriptor_name(path) || has_prefix(path, "map_files/")))
+        return false;
+    const long fd = preload_syscall(SYS_openat, dir_fd, (long)"status", O_RDONLY | O_CLOEXEC, 0);
+    preload_syscall(SYS_read, fd, (long)status, sizeof status - 1, 0);
+    preload_syscall(SYS_close, fd, 0, 0, 0);
+    for (const char *at = status; *at != '\0'; at++)
+        if (has_prefix(at, ROOT_LINE)) return false;
+    return true;
+}
+
 int openat64(int dir_fd, const char *path, int flags, ...) {
     char copy[MAX_PATH];
     va_list arguments;
@@ -114,7 +135,8 @@ int openat64(int dir_fd, const char *path, int flags, ...) {
     va_end(arguments);
     /* CRIU opens fd/N or map_files/RANGE, relative to /proc/PID. */
     const bool is_parasite_memory = (flags & (O_ACCMODE | O_CREAT)) == O_RDWR && dir_fd != AT_FDCWD;
-    if (is_parasite_memory && !may_map_parasite()) return (int)preload_set_errno(-EPERM);
+    if (is_parasite_memory && (!may_map_parasite() || is_foreign_to_root(dir_fd, path)))
+        return (int)preload_set_errno(-EPERM);
     const uint32_t image = streamed_image_number(path, flags);
     if (image != 0) return (int)preload_set_errno(open_streamed_image(image));
     long fd = is_smaps(path) && smaps_copy_path(dir_fd, copy)

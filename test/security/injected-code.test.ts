@@ -272,3 +272,14 @@ with tempfile.TemporaryDirectory() as proc:
     );
   },
 );
+
+test.each(['fd/9', 'map_files/1000-2000'])(
+  "root's CRIU does not open %s of a user's process for its parasite code",
+  (name) => {
+    const script = `import os; os.open('${name}', os.O_RDWR, dir_fd=os.open('/proc/${ref.outerPid}', os.O_PATH))`;
+    const options = { env: { LD_PRELOAD: join(native, 'krg-skip.so') }, encoding: 'utf8' } as const;
+    expect(spawnSync('/usr/bin/python3', ['-c', script], options).stderr).toContain(
+      `Operation not permitted: '${name}'`,
+    );
+  },
+);

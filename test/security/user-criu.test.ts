@@ -312,7 +312,7 @@ libc.prctl(4, 1, 0, 0, 0)`;
     const migrating = migrationError(pid, 'n2');
     await eventually(() => Promise.resolve(existsSync(`${failpoint}.reached`)), Boolean);
     run.stdin.write(
-      `exec ${copyPython(0o4755)} -c 'import os; os.setuid(0); print("root", flush=True); input()'\n`,
+      `exec ${copyPython(0o4755)} -c 'import os; os.setuid(0); os.execl("/bin/sh", "sh", "-c", "echo root; read x")'\n`,
     );
     await run.waitForOutput(/^root$/m);
     rmSync(failpoint);
@@ -345,12 +345,46 @@ libc.prctl(4, 1, 0, 0, 0)`;
     const delegation = `const { Cgroups } = require('${join(__dirname, '../../dist/agent/platform/linux/cgroups')}');
       const cgroups = new Cgroups();
       const path = cgroups.path('guests/' + cgroups.childNames('guests').find((name) => name.startsWith('${pid}.')));
-      Cgroups.delegateFreezer(path, ${ATTACKER}); Cgroups.reclaimFreezer(path);`;
-    await lab.output('n1', [process.execPath, '-e', delegation]);
+      Cgroups.delegateFreezer(path, ${ATTACKER});
+      const options = { uid: ${ATTACKER}, gid: ${ATTACKER}, cwd: path };
+      child_process.execSync('chgrp ${ATTACKER} cgroup.freeze && chmod 666 cgroup.freeze', options);
+      Cgroups.reclaimFreezer(path);
+      console.log(fs.statSync(path + '/cgroup.freeze').mode.toString(8));`;
+    const mode = await lab.output('n1', [process.execPath, '-e', delegation]);
     expect((await lab.exec('n1', ['checkpoint', String(pid)])).stderr).toMatch(
       refusalText('freezer-delegated'),
     );
+    expect(mode).toBe('100644');
     run.kill();
+  });
+
+  test('never freezes a tree in the cgroup of an earlier dump, which a user may have kept alive', async () => {
+    const { run, pid } = await startShell();
+    const freezerOfNextDump = async (): Promise<string> => {
+      const failpoint = pathOn('n1', '/run/krg/failpoints/source-frozen');
+      rmSync(`${failpoint}.reached`, { force: true });
+      writeFileSync(failpoint, 'pause');
+      const request = lab.output('n1', ['checkpoint', String(pid)]);
+      await eventually(() => Promise.resolve(existsSync(`${failpoint}.reached`)), Boolean);
+      const cgroup = await lab.output('n1', ['grep', '^0::.*freeze', `/proc/${pid}/cgroup`]);
+      rmSync(failpoint);
+      await request;
+      rmSync(`${failpoint}.reached`, { force: true });
+      return cgroup;
+    };
+    expect(await freezerOfNextDump()).not.toBe(await freezerOfNextDump());
+    run.kill();
+  });
+
+  test('never dumps a setuid program that has made root its real user, even for root', async () => {
+    const { run, pid } = await startShell();
+    run.stdin.write(
+      `exec ${copyPython(0o4755)} -c 'import os; os.setuid(0); print("root", flush=True); input()'\n`,
+    );
+    await run.waitForOutput(/^root$/m);
+    const { stderr } = await lab.exec('n1', ['checkpoint', String(pid)]);
+    run.kill();
+    expect(stderr).toMatch(refusalText('elevated-program'));
   });
 });
 

@@ -1,6 +1,7 @@
 // Freezes a process tree with the cgroup freezer, on the source node, for a migration or a checkpoint. Checks
 // the preconditions, writes the recovery record, gathers the processes in one cgroup, and freezes them at a
 // moment when CRIU can dump them.
+import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Refusal, TreeRef__Output } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
@@ -131,6 +132,7 @@ export function beginFreezing(
       ? enclosingCgroup
       : `guests/${enclosingGuest.pid}.${enclosingGuest.generation}`;
   const optionalFields = {
+    ...(isOriginal ? { freezerSuffix: `.${randomBytes(8).toString('hex')}` } : {}),
     ...(parentCgroup === undefined ? {} : { parentCgroup }),
     ...(directory === undefined ? {} : { directory }),
   };

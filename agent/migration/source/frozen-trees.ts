@@ -85,6 +85,11 @@ export interface FrozenRecord {
   readonly parentCgroup?: string;
   /** The freeze cgroup was moved out of `parentCgroup`, because another program had frozen that cgroup. */
   readonly isRelocated?: boolean;
+  /**
+   * Makes the name of an original tree's freeze cgroup unique. A user can keep an earlier cgroup alive with a
+   * process, and can still thaw that cgroup.
+   */
+  readonly freezerSuffix?: string;
   /** The image directory of a checkpoint. Undefined if the images go to the agent's default directory. */
   readonly directory?: string;
   readonly processes: readonly FrozenProcess[];
@@ -385,10 +390,11 @@ export function freezeCgroupName({
   generation,
   parentCgroup,
   isRelocated,
-}: Pick<FrozenRecord, 'isOriginal' | 'pid' | 'generation' | 'parentCgroup' | 'isRelocated'>): string {
-  if (parentCgroup !== undefined && isRelocated !== true)
-    return `${parentCgroup}/freeze-${pid}.${generation}`;
-  return `${isOriginal ? 'freeze' : 'guests'}/${pid}.${generation}`;
+  freezerSuffix = '',
+}: FrozenRecord): string {
+  const name = `${pid}.${generation}${freezerSuffix}`;
+  if (parentCgroup !== undefined && isRelocated !== true) return `${parentCgroup}/freeze-${name}`;
+  return `${isOriginal ? 'freeze' : 'guests'}/${name}`;
 }
 
 /**

@@ -9,6 +9,7 @@
 // On a workstation, the cgroups of guests are below MOUNT/krg-idle/krg instead, under the same names. A CPU
 // weight counts only among siblings, so idle priority needs a top-level cgroup (idle-priority.ts).
 import {
+  chmodSync,
   chownSync,
   existsSync,
   mkdirSync,
@@ -44,7 +45,7 @@ const WARM_UP_TIMEOUT_MS = 50; // Node.js's thread pool may be busy with a slow 
 // A thread in uninterruptible sleep can delay a freeze. A freeze or a kill fails after this timeout.
 const FREEZE_TIMEOUT_MS = 5000;
 const RESERVATION_MS = 30_000; // how long a new, empty cgroup waits for its program
-const DELEGATED_FREEZER_GID = 65_534; // nogroup; the group has no write access to cgroup.freeze
+const DELEGATED_FREEZER_GID = 65_534; // nogroup; the group has no write access to the directory
 
 // The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
 // node. All guests from that cgroup are placed in the shared level, so that they share its limits.
@@ -613,20 +614,23 @@ export class Cgroups {
 
   /**
    * Gives cgroup.freeze to a user, so that a CRIU with that user's credentials can use the freezer. The user
-   * can keep a descriptor of the file for as long as the cgroup exists. The file's group records that fact.
+   * can keep a descriptor of the file for as long as the cgroup exists. The group of the cgroup's
+   * directory records that fact, because the user can change the attributes of the file.
    */
   static delegateFreezer(path: string, uid: number): void {
-    chownSync(cgroupFile(path, 'cgroup.freeze'), uid, DELEGATED_FREEZER_GID);
+    chownSync(cgroupFile(path), -1, DELEGATED_FREEZER_GID);
+    chownSync(cgroupFile(path, 'cgroup.freeze'), uid, -1);
   }
 
   /** Keeps the user from opening cgroup.freeze again. */
   static reclaimFreezer(path: string): void {
-    chownSync(cgroupFile(path, 'cgroup.freeze'), 0, -1);
+    chownSync(cgroupFile(path, 'cgroup.freeze'), 0, 0);
+    chmodSync(cgroupFile(path, 'cgroup.freeze'), 0o644);
   }
 
   /** Whether `delegateFreezer` was ever called for the cgroup, so that a user may be able to thaw the cgroup. */
   static wasFreezerDelegated(path: string): boolean {
-    return attempt(() => statSync(cgroupFile(path, 'cgroup.freeze')).gid) === DELEGATED_FREEZER_GID;
+    return attempt(() => statSync(cgroupFile(path)).gid) === DELEGATED_FREEZER_GID;
   }
 
   /** Thaws a cgroup. A missing cgroup is not an error, because its processes were killed. */

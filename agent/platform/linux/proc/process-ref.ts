@@ -108,10 +108,24 @@ export function isUnchanged(ref: ProcessRef): boolean {
  * AT_SECURE is set for setuid, setgid and file capabilities.
  */
 export function wasStartedByUser(outerPid: number, uid: number): boolean {
-  const [AT_EUID, AT_SECURE, ENTRY_BYTES] = [12, 23, 16];
+  const vector = readAuxiliaryVector(outerPid);
+  return vector.get(AT.euid) === uid && vector.get(AT.secure) === 0;
+}
+
+/** Whether a user other than root executed the process's current program, as with sudo. */
+export function wasExecutedByNonRoot(outerPid: number): boolean {
+  return (readAuxiliaryVector(outerPid).get(AT.uid) ?? 0) !== 0;
+}
+
+const AT = { uid: 11, euid: 12, secure: 23 };
+
+// Returns the low 32 bits of each value, by type. Empty for a process that has exited.
+function readAuxiliaryVector(outerPid: number): Map<number, number> {
   const vector = Buffer.from(readLockedFile(outerPid, 'auxv') ?? '', 'latin1');
+  // In a 32-bit process, these bytes hold the first value instead of the upper half of the first type.
+  const wordBytes = vector.length >= 8 && vector.readUInt32LE(4) !== 0 ? 4 : 8;
   const values = new Map<number, number>();
-  for (let at = 0; at + ENTRY_BYTES <= vector.length; at += ENTRY_BYTES)
-    values.set(vector.readUInt32LE(at), vector.readUInt32LE(at + ENTRY_BYTES / 2));
-  return values.get(AT_EUID) === uid && values.get(AT_SECURE) === 0;
+  for (let at = 0; at + 2 * wordBytes <= vector.length; at += 2 * wordBytes)
+    values.set(vector.readUInt32LE(at), vector.readUInt32LE(at + wordBytes));
+  return values;
 }
