@@ -238,6 +238,23 @@ test('truncates the machine-wide /proc files of an untrusted node', async () => 
   expect(view).not.toMatch(/^cpu2000 |( 1){1000}/m);
 });
 
+test.each([
+  ['words', { stat: 'cpu  x\ncpu0 x\nctxt x\n', loadavg: 'x', uptime: 'x x', cpuinfo: 'processor : x' }],
+  ['huge numbers', { stat: 'cpu  1e99\ncpu0 1\n', meminfo: `MemTotal: ${'9'.repeat(99)} kB\n` }],
+  ['unknown lines', { meminfo: 'Forged: 1 kB\n', vmstat: 'Forged 1\n' }],
+])("runs ps and top despite %s in an untrusted node's machine-wide /proc files", async (_label, texts) => {
+  const marker = Date.now(); // tells the forged reply from a cached one
+  const files = JSON.stringify(Object.entries({ stat: '', ...texts }));
+  const machine = `${files}.map(([name, text]) => ({ name, text: Buffer.from(text + '\\ncpu1 ${marker}') }))`;
+  await hostile.forge('ProcView', `(reply) => ({ ...reply, machine: ${machine} })`);
+  const view = await eventually(
+    async () => (await readView()).toString('latin1'),
+    (text) => text.includes(` ${marker}`),
+  );
+  await lab.output('n1', ['sh', '-c', 'krgps aux && krgtop -bn1']);
+  expect(view.match(/NaN|\de\+\d|Forged/g)).toBeNull();
+});
+
 test('reports as drained only the processes that ran on the untrusted node', async () => {
   const [idle, drained] = await Promise.all([startShell(ATTACKER), startShell(ATTACKER)]);
   await migrateTo(lab, drained.pid, 'n2');

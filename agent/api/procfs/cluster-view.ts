@@ -16,6 +16,7 @@ import { rowIds, splitRows } from './row-format';
 import { encodeView, type NodePart } from './sections';
 import type { NodeView, ViewSource } from './node-view';
 import { countCpus } from './totals';
+import { rebuildMachineText } from './untrusted-machine-files';
 import { dropContradictedRows, filterUntrustedRows } from './untrusted-rows';
 import { maskCharacters } from '../../../proto/printable';
 
@@ -27,9 +28,6 @@ const STALE_VIEW_TTL_MS = 600_000; // how long an unreachable node's last rows a
 const MAX_KIND_SETS = 8;
 const MAX_ROWS = 65_536; // processes and threads of one node
 const MAX_UNTRUSTED_ROWS = 16_384;
-// The sizes of an untrusted node's machine-wide files, enough for 512 CPUs.
-const MAX_UNTRUSTED_CPUINFO = { lines: 16_384, columns: 4096 };
-const MAX_UNTRUSTED_TEXT = { lines: 1024, columns: 256 };
 const NO_READER = { uid: -1, gid: -1 }; // owns no process
 const EACCES = 13;
 const EHOSTUNREACH = 113;
@@ -221,17 +219,10 @@ export class ClusterView {
   }
 }
 
-// The kernel writes only printable ASCII, tabs and newlines into the machine-wide files. Every view parses
-// these files again, outside the sender's budget, so an untrusted node's files are truncated.
+// The kernel writes only printable ASCII, tabs and newlines into the machine-wide files.
 function machineText({ isUntrusted }: ClusterNode, name: string, bytes: Buffer): string {
   const text = bytes.toString('latin1');
-  return maskCharacters(isUntrusted === true ? truncateMachineText(name, text) : text, /[^\t\n -~]/g);
-}
-
-function truncateMachineText(name: string, text: string): string {
-  const { lines, columns } = name === 'cpuinfo' ? MAX_UNTRUSTED_CPUINFO : MAX_UNTRUSTED_TEXT;
-  const kept = text.split('\n', lines).map((line) => line.slice(0, columns));
-  return kept.length < lines ? kept.join('\n') : `${kept.join('\n')}\n`;
+  return maskCharacters(isUntrusted === true ? rebuildMachineText(name, text) : text, /[^\t\n -~]/g);
 }
 
 function toNodePart(node: ClusterNode, { rows, machine }: NodeView, isStale: boolean): NodePart {
