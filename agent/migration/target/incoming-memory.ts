@@ -8,6 +8,8 @@ import type { PagesLink } from '../../platform/native/pages-link';
 interface IncomingSize {
   readonly pid: number;
   readonly rssBytes: number;
+  /** The source node's ID, if that node is untrusted and may have overstated `rssBytes`. */
+  readonly untrustedSource?: number | undefined;
 }
 
 /**
@@ -31,7 +33,7 @@ export function estimatePendingBytes(
 
 /** Tracks the memory reservation of each incoming tree. */
 export class IncomingMemory {
-  private readonly reservedBytes = new Map<number, number>();
+  private readonly reservations = new Map<number, IncomingSize>();
 
   /**
    * Reserves memory for a tree. The method is synchronous, so that concurrent requests cannot exceed the
@@ -41,7 +43,7 @@ export class IncomingMemory {
    */
   claim(tree: IncomingSize, maxBytes: number, postcopyBytes: number): Refusal | undefined {
     const capacityError = this.whyFull(tree, maxBytes, postcopyBytes);
-    if (capacityError === undefined) this.reservedBytes.set(tree.pid, tree.rssBytes);
+    if (capacityError === undefined) this.reservations.set(tree.pid, tree);
     return capacityError;
   }
 
@@ -52,10 +54,7 @@ export class IncomingMemory {
    * @param postcopyBytes the memory that trees already running here have yet to fetch
    */
   whyFull(tree: IncomingSize, maxBytes: number, postcopyBytes: number): Refusal | undefined {
-    const otherBytes = [...this.reservedBytes].reduce(
-      (sum, [pid, bytes]) => sum + (pid === tree.pid ? 0 : bytes),
-      postcopyBytes,
-    );
+    const otherBytes = postcopyBytes + this.competingBytes(tree, maxBytes);
     if (otherBytes > 0 && otherBytes + tree.rssBytes > maxBytes) {
       return refusal('incoming-memory-limit', {
         pending: formatBytes(otherBytes),
@@ -66,8 +65,22 @@ export class IncomingMemory {
     return undefined;
   }
 
+  // An untrusted node can announce any size and then send nothing. Its reservations therefore never delay a tree
+  // from a trusted node, and take at most half of the limit from the other untrusted nodes.
+  private competingBytes(tree: IncomingSize, maxBytes: number): number {
+    const bytesBySource = new Map<number | undefined, number>();
+    for (const { pid, rssBytes, untrustedSource: source } of this.reservations.values())
+      if (pid !== tree.pid) bytesBySource.set(source, (bytesBySource.get(source) ?? 0) + rssBytes);
+    const capBytes = tree.untrustedSource === undefined ? 0 : maxBytes / 2;
+    return [...bytesBySource].reduce(
+      (sum, [source, bytes]) =>
+        sum + (source === undefined || source === tree.untrustedSource ? bytes : Math.min(bytes, capBytes)),
+      0,
+    );
+  }
+
   /** Releases a reservation after the tree has arrived or the migration was aborted. */
   release(pid: number): void {
-    this.reservedBytes.delete(pid);
+    this.reservations.delete(pid);
   }
 }

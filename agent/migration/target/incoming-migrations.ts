@@ -143,7 +143,7 @@ export class IncomingMigrations {
     const { pid } = ref;
     // Any delay before this line puts the tree's clocks behind, which can force `restore` to start a new shim.
     const clockOffsets = offsetsFrom(announced.clocks ?? NO_CLOCKS);
-    const capacityError = this.checkMemory('claim', pid, announced.rssBytes);
+    const capacityError = this.checkMemory('claim', pid, announced.rssBytes, request.source);
     if (capacityError !== undefined) return { ok: false, error: capacityError };
     // Serialize by PID, because a home node that timed out may send Prepare again.
     const prepared: Result<PrepareReply> = await this.prepareMutex
@@ -182,7 +182,7 @@ export class IncomingMigrations {
     const { description, files, source } = request;
     const pid = description?.tree?.pid;
     if (description === null || pid === undefined) return refuse('request-without-tree');
-    const capacityError = this.checkMemory('whyFull', pid, description.rssBytes);
+    const capacityError = this.checkMemory('whyFull', pid, description.rssBytes, source);
     if (capacityError !== undefined) return { ok: false, error: capacityError };
     const admission = this.checkAdmission(request, description, pid);
     if (!admission.ok) return admission;
@@ -202,14 +202,19 @@ export class IncomingMigrations {
     return local.ok ? local : refused(cannotAccept(peers.self.name, pid, local.error));
   }
 
-  private checkMemory(method: 'claim' | 'whyFull', pid: number, rssBytes: number): Refusal | undefined {
+  private checkMemory(
+    method: 'claim' | 'whyFull',
+    pid: number,
+    rssBytes: number,
+    source: number,
+  ): Refusal | undefined {
     const { config, peers } = this.agent;
     const { totalBytes } = readMemory();
     // The arrival checks will refuse this tree. Until then, its reservation would block all other migrations.
     if (rssBytes > totalBytes) return undefined;
     const maxBytes = (config.limits.incoming_memory_percent / 100) * totalBytes;
     const capacityError = this.incomingMemory[method](
-      { pid, rssBytes },
+      { pid, rssBytes, untrustedSource: peers.isTrusted(source) ? undefined : source },
       maxBytes,
       this.postcopyClient.pendingBytes,
     );

@@ -16,6 +16,7 @@ const RECORD = {
   pids: [PID, PID + 1],
 } as unknown as GuestRecord;
 const REF = { pid: PID, generation: 3, migrationId: 7 };
+const FIRST_UNTRUSTED = 8; // node ID
 const IN_DOUBT_POLL_MS = 2000;
 
 /**
@@ -50,6 +51,7 @@ beforeEach(async () => {
     config: { paths: { run: '/nonexistent' }, limits: { home_timeout_s: 60, incoming_memory_percent: 50 } },
     peers: {
       self: { id: 1, name: 'n1' },
+      isTrusted: (id: number) => id < FIRST_UNTRUSTED,
       name: () => 'n2',
       call: () => Promise.resolve(homeReply === undefined ? { ok: false } : { ok: true, value: homeReply }),
     },
@@ -152,7 +154,25 @@ test.each([
     withLocalIds: () => Promise.resolve({ ok: false, error: { code: 'later-check' } }),
   });
   const prepare = (pid: number, rssBytes: number): Promise<unknown> =>
-    incoming.prepare({ description: { tree: { pid }, rssBytes } } as never);
+    incoming.prepare({ description: { tree: { pid }, rssBytes }, source: 2 } as never);
   const [, small] = await Promise.all([prepare(PID + 2, shareOfMemory * totalmem()), prepare(PID + 3, 4096)]);
   expect(small).toMatchObject({ error: { code } });
+});
+
+test.each([
+  ['admits a large tree from a trusted node', [8, 2], 0.6, 'later-check'],
+  ['admits a small tree from another untrusted node', [8, 9], 0.2, 'later-check'],
+  ['still limits the total of all untrusted nodes', [8, 9, 10], 0.2, 'incoming-memory-limit'],
+  ['refuses a second tree from the same node', [8, 8], 0.01, 'incoming-memory-limit'],
+])('while an untrusted node announces a huge tree, %s', async (_, sources, shareOfMemory, code) => {
+  Object.assign(incoming, {
+    withLocalIds: () => Promise.resolve({ ok: false, error: { code: 'later-check' } }),
+  });
+  const replies = await Promise.all(
+    sources.map((source, index) => {
+      const rssBytes = (index === 0 ? 0.9 : shareOfMemory) * totalmem();
+      return incoming.prepare({ description: { tree: { pid: PID + 2 + index }, rssBytes }, source } as never);
+    }),
+  );
+  expect(replies.at(-1)).toMatchObject({ error: { code } });
 });
