@@ -485,6 +485,35 @@ describe('while an untrusted node delays a migration', () => {
   }, 90_000);
 });
 
+test.each([
+  ['the administrator', (): Promise<unknown> => setUntrustedUsers(lab, 'n1', [])],
+  [
+    'the user',
+    (pid: string) => asUser(lab, 'n1', `krgcapset --pid ${pid} -p -ALLOW_UNTRUSTED -i -ALLOW_UNTRUSTED`),
+  ],
+])(
+  'does not commit a delayed remote exec after %s has ended the opt-in',
+  async (_who, revoke) => {
+    await setUntrustedUsers(lab, 'n1', ['@volunteers']);
+    try {
+      await hostile.run('delete hostile.proceed');
+      await hostile.forge(
+        'AwaitPaused',
+        '(reply) => new Promise((resolve) => { hostile.proceed = () => resolve(reply); })',
+      );
+      const launch = startAsUser(lab, 'n1', 'echo pid $$; exec krgrun --node n2 true');
+      const [, pid = ''] = await launch.waitForOutput(/^pid (\d+)/m);
+      await eventually(() => hostile.run<boolean>("return 'proceed' in hostile"), Boolean, 60_000);
+      await revoke(pid);
+      await hostile.run('hostile.proceed()');
+      expect((await launch.result()).stderr).toMatch(refusalText('untrusted-needs-opt-in'));
+    } finally {
+      await setUntrustedUsers(lab, 'n1', []);
+    }
+  },
+  90_000,
+);
+
 const callLibc = (call: string): string => `${PYTHON} -c 'import ctypes; ctypes.CDLL(None).${call}'`;
 
 test.each([

@@ -18,7 +18,7 @@ import { unwrapReply } from '../../cluster/rpc/peer-client';
 import { reportedGroupNames } from '../../platform/linux/user-names';
 import { diskFullReason } from '../../platform/daemon/private-directory';
 import type { NodeLocalResources, Taint } from '../../platform/daemon/record-store';
-import { isUserListed } from '../../platform/linux/account-names';
+import { isUserListed, isUserListedNow } from '../../platform/linux/account-names';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import { describeSocket } from '../../platform/linux/sockets';
 import type { FileUser } from '../../platform/linux/proc/credentials';
@@ -28,7 +28,7 @@ import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { isNodeLocal } from '../sandbox/run-paths';
-import { localConnectionRefusal, userSettingsOf } from '../trees/taint';
+import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import type { AgentContext } from '../../context';
 
 const CONSIDER_TIMEOUT_MS = 5_000; // shorter than a client's timeout for the Destinations RPC
@@ -154,6 +154,24 @@ async function assertTrustRules(
       ? (whyNotConfinable(target, subject, description) ?? whyStillConnected(target, subject, description))
       : undefined);
   if (rejection !== undefined) throw new RefusalError(rejection);
+}
+
+/**
+ * Repeats the check of the opt-in just before a commit. The user or the administrator may have ended the opt-in
+ * while an untrusted target delayed the migration or remote exec.
+ *
+ * @throws {RefusalError} if the target is untrusted and the opt-in has ended
+ */
+export function assertStillOptedIn(
+  { config, peers }: Pick<AgentContext, 'config' | 'peers'>,
+  target: ClusterNode,
+  { pid, user, taint }: Pick<MigrationSubject, 'pid' | 'user' | 'taint'>,
+  processes: NonNullable<TreeDescription['processes']>,
+): void {
+  if (target.isUntrusted !== true || target.id === peers.self.id) return;
+  const { choice } = taint ?? userSettingsOf(processes);
+  if (!hasOptedIn(choice, user !== 'root' && isUserListedNow(config.untrusted.users, user.uid)))
+    throw new RefusalError(refusal('untrusted-needs-opt-in', { node: target.name, pid }));
 }
 
 async function isOptedIn(

@@ -22,20 +22,13 @@ import { msBefore, StepTimer } from '../../platform/daemon/step-timer';
 import { mappedFileLockerReason } from '../preflight/shared-resources';
 import { checkUserRestrictions } from '../preflight/node-affinity';
 import type { RemoteTree } from '../trees/remote-tree';
-import {
-  hasOptedIn,
-  taintAfterPlacement,
-  userSettingsOf,
-  usesHomeFilesDirectly,
-  withHomeSettings,
-} from '../trees/taint';
-import { isUserListedNow } from '../../platform/linux/account-names';
+import { taintAfterPlacement, usesHomeFilesDirectly, withHomeSettings } from '../trees/taint';
 import type { AgentContext } from '../../context';
 import type { MigrationResult } from '../trees/migration-metrics';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
-import { assertTargetServices, awaitCurrentFiles, prepareTarget } from './prepare-target';
+import { assertStillOptedIn, assertTargetServices, awaitCurrentFiles, prepareTarget } from './prepare-target';
 import type { MigrationSource } from './migration-source';
 import { buildCommitRecord } from './commit-record';
 import { TwoPhaseCommit, type Vote, type Participant, type Transaction } from './two-phase-commit';
@@ -321,7 +314,8 @@ export class TreeMigration {
       check: () => {
         this.assertStillAliveAtHome();
         this.assertUserRestrictions(this.dumped);
-        this.assertStillOptedIn(this.dumped, this.description);
+        const subject = { pid: this.pid, user: userOf(this.description), taint: this.record?.taint };
+        assertStillOptedIn(this.agent, this.target, subject, this.dumped.processes);
       },
     };
   }
@@ -438,14 +432,5 @@ export class TreeMigration {
       this.agent.peers.name(node),
     );
     if (refusal !== undefined) throw new RefusalError(refusal);
-  }
-
-  // The user or the administrator may have ended the opt-in while an untrusted target delayed the migration.
-  private assertStillOptedIn({ processes }: DumpReply__Output, { user }: TreeDescription__Output): void {
-    const { config, peers } = this.agent;
-    if (this.target.isUntrusted !== true || this.target.id === peers.self.id) return;
-    const { choice } = this.record?.taint ?? userSettingsOf(processes);
-    if (!hasOptedIn(choice, user !== null && isUserListedNow(config.untrusted.users, user.uid)))
-      throw new RefusalError(refusal('untrusted-needs-opt-in', { node: this.target.name, pid: this.pid }));
   }
 }

@@ -187,7 +187,8 @@ async function findDuplicatedFds(
   );
 }
 
-function capabilityName(agent: Pick<AgentContext, 'cgroups'>, { outerPid }: NodeProcess): string {
+/** Returns the process's current capability record, in its encoded form. */
+export function capabilityName(agent: Pick<AgentContext, 'cgroups'>, { outerPid }: NodeProcess): string {
   return agent.cgroups.recordAt(agent.cgroups.pathOf(outerPid));
 }
 

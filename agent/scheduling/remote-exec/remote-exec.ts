@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { ownerOf, type Refusal } from '../../../proto';
 import { nextMigrationId, planMigration, type MigrationPlan } from '../../migration/protocol/home-record';
 import type { AgentContext } from '../../context';
-import { describeLaunch, type LaunchDescription, type LaunchFacts } from './describe-program';
+import { capabilityName, describeLaunch, type LaunchDescription, type LaunchFacts } from './describe-program';
 import { withDescriptors, type ProgramSpec } from './program';
 import { formatChannelsVariable } from '../../migration/source/inject-deputies';
-import { awaitCurrentFiles, prepareTarget } from '../../migration/home/prepare-target';
+import { assertStillOptedIn, awaitCurrentFiles, prepareTarget } from '../../migration/home/prepare-target';
 import { TwoPhaseCommit, type Participant } from '../../migration/home/two-phase-commit';
 import { movedFileReason } from '../../migration/preflight/replaced-files';
 import type { BorrowedServer } from '../../migration/sandbox/file-servers';
@@ -24,7 +24,7 @@ import { encodeControl } from '../../platform/native/control';
 import { encodeFrame, FRAME } from '../../platform/native/frames';
 import type { RunClient } from './run-client';
 import { asDeputy, toAttributes } from '../../migration/trees/process-attributes';
-import { toOwner } from '../../platform/linux/proc/credentials';
+import { idsOf, toOwner } from '../../platform/linux/proc/credentials';
 import { processRef } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<
@@ -132,7 +132,7 @@ class Launch {
       target,
       sourceNode: plan.source,
       restoreTimeoutMs: AWAIT_PAUSED_TIMEOUT_MS,
-      participants: [this.failpoints(), this.files(), this.krgrun()],
+      participants: [this.failpoints(), this.files(), this.krgrun(), this.optIn()],
       describe: () => this.describe(),
       prepare: () => this.prepare(),
       dump: () => this.acquireAppendedFiles(),
@@ -242,6 +242,18 @@ class Launch {
           `${tree.pid} (${program.comm}) was launched on ${target.name}: ${reason}`,
           tree,
         );
+      },
+    };
+  }
+
+  private optIn(): Participant {
+    const { process, user } = this.request.facts;
+    const { pid } = process;
+    return {
+      name: 'opt-in',
+      check: () => {
+        const current = { pid, uid: idsOf(user).uid, capabilities: capabilityName(this.agent, process) };
+        assertStillOptedIn(this.agent, this.target, { pid, user, taint: undefined }, [current]);
       },
     };
   }
