@@ -346,7 +346,11 @@ export class CheckpointWriter {
         { ...NO_DATA_ENDPOINT, target: agent.peers.self.id },
         paths.images,
       );
-      const owner = toOwner(readTreeUser([root]).user);
+      // The request may have waited since `findObstacle`. The dump refuses any later change of the owner.
+      const { user, reason } = readTreeUser([root]);
+      if (reason !== undefined) return { ok: false, error: reason };
+      assertTreeOwner(request.actor, pid, user);
+      const owner = toOwner(user);
       const baseRound = noPrecopyReason === '' ? await destination.linkBaseCheckpoint(paths, owner) : 0;
       const precopyPaths = {
         directory: paths.images,
@@ -362,7 +366,6 @@ export class CheckpointWriter {
       const dumped = await this.dump(tree, { root, owner }, paths.version, memory, destination.snapshotFiles);
       if (!dumped.ok) return dumped;
       const { manifest, guestManifest } = dumped.value;
-      assertTreeOwner(request.actor, pid, userOf(manifest));
       let downtimeMs = 0;
       await completeImages(paths, manifest, async () => {
         if (!kill && tree !== undefined) await sourceOutcome.rollBack(tree);

@@ -221,6 +221,7 @@ export class Checkpoints {
       if (root === undefined) return { refusal: toRefusalMessage(refusal('process-exited', { pid })) };
       const obstacle = await this.writer.findObstacle(request, root);
       if (obstacle !== undefined) return { refusal: toRefusalMessage(obstacle) };
+      await agent.failpoints.trigger('checkpoint-admitted');
       if (request.token === '')
         return this.journalResult(
           request,

@@ -320,6 +320,24 @@ libc.prctl(4, 1, 0, 0, 0)`;
     run.kill();
   });
 
+  test("dumps no process that has become root while its user's checkpoint request waited", async () => {
+    const { run, pid } = await startShell();
+    const failpoint = pathOn('n1', '/run/krg/failpoints/checkpoint-admitted');
+    await lab.output('n1', ['checkpoint', String(pid)]); // creates the directory that a wrapped CRIU needs
+    controlCriu('n1', 'dump', 'id -u >$NOTES');
+    writeFileSync(failpoint, 'pause');
+    const request = asUser(lab, 'n1', `checkpoint ${pid}`);
+    await eventually(() => Promise.resolve(existsSync(`${failpoint}.reached`)), Boolean);
+    run.stdin.write(
+      `exec ${copyPython(0o4755)} -c 'import os; os.setuid(0); print("root", flush=True); input()'\n`,
+    );
+    await run.waitForOutput(/^root$/m);
+    rmSync(failpoint);
+    expect((await request).stderr).toMatch(refusalText('process-not-permitted'));
+    expect(existsSync(pathOn('n1', NOTES))).toBe(false);
+    run.kill();
+  });
+
   test("never dumps a setuid program that hides below one of krg's helpers", async () => {
     const { run, pid } = await startGuest();
     await migrateTo(lab, pid, 'n1');

@@ -56,7 +56,17 @@ export function namelessMappingReason({ uid }: NodeProcess, maps: readonly ProcM
 
 /** Determines the user of a tree from all threads, because each thread has its own credentials. */
 export function readTreeUser(processes: readonly NodeProcess[]): TreeUser {
-  return treeUser(processes.flatMap(({ outerPid }) => readThreadStatuses(outerPid)));
+  return userOfThreads(
+    processes,
+    processes.flatMap(({ outerPid }) => readThreadStatuses(outerPid)),
+  );
+}
+
+function userOfThreads([root]: readonly NodeProcess[], statuses: readonly string[]): TreeUser {
+  const found = treeUser(statuses);
+  return statuses.length > 0
+    ? found
+    : { ...found, reason: refusal('process-exited', { pid: root?.pid ?? 0 }) };
 }
 
 /**
@@ -69,7 +79,10 @@ export async function readTreeCredentials(
   processes: readonly NodeProcess[],
 ): Promise<TreeUser> {
   const threads = processes.map(({ pid, outerPid }) => ({ pid, statuses: readThreadStatuses(outerPid) }));
-  const found = treeUser(threads.flatMap(({ statuses }) => statuses));
+  const found = userOfThreads(
+    processes,
+    threads.flatMap(({ statuses }) => statuses),
+  );
   const { user } = found;
   if (found.reason !== undefined) return found;
   for (const { pid, statuses } of threads) {

@@ -41,6 +41,7 @@ export type Failpoint =
   | 'target-paused'
   | 'target-resuming'
   | 'target-running'
+  | 'checkpoint-admitted'
   | 'checkpoint-dumped'
   | 'checkpoint-arrived'
   | 'job-checkpoint-stored'

@@ -20,7 +20,7 @@ export function idsOf(user: FileUser | 'root'): FileUser {
 }
 
 export interface TreeUser {
-  /** The credentials that all processes of the tree share. Those of nobody if the credentials differ. */
+  /** The credentials that all processes of the tree share. Those of nobody if they differ or are unknown. */
   readonly user: UserCredentials__Output | 'root';
   /**
    * Set if the tree does not have the plain credentials of one user, for example because a shell has started
@@ -31,7 +31,8 @@ export interface TreeUser {
 
 /** Determines the user of a process tree from the /proc/PID/status texts of its processes. */
 export function treeUser(statuses: readonly string[]): TreeUser {
-  if (statuses.every((status) => statusNumbers(status, 'Uid')[0] === 0)) return { user: 'root' };
+  if (statuses.length > 0 && statuses.every((status) => statusNumbers(status, 'Uid')[0] === 0))
+    return { user: 'root' };
   const [user, ...others] = statuses.map(credentialsOf);
   if (user === undefined || others.some((other) => JSON.stringify(other) !== JSON.stringify(user)))
     return { user: NOBODY, reason: refusal('mixed-credentials') };

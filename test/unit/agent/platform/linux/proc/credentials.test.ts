@@ -81,3 +81,7 @@ test('parses the status file of the running kernel', () => {
   };
   expect(user?.uid ?? 0).toBe(process.getuid?.());
 });
+
+test("does not take a tree whose processes have all exited for root's", () => {
+  expect(treeUser([])).toEqual(MIXED_CREDENTIALS);
+});
