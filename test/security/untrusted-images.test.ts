@@ -1,6 +1,7 @@
 // Security tests for the images and manifests that an untrusted node sends home, in a migration or as a
 // checkpoint. The node is compromised, and lies about paths, PIDs and credentials.
 import { status } from '@grpc/grpc-js';
+import { Writer } from 'protobufjs/minimal';
 import { formatRefusal } from '../../proto/errors';
 import { guestRange } from '../../proto/pid';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
@@ -132,6 +133,43 @@ test('refuses a checkpoint or a migration that names a process outside the tree'
     expect(await checkpointError()).toMatch(refusalText('foreign-pid-claimed', victim));
   }
   expect(await returnHome()).toMatch(refusalText('foreign-pid-claimed', victim));
+});
+
+test('refuses images in which a thread has the PID of another remote process', async () => {
+  const other = lab.spawn('n1', [...setprivFor(ATTACKER), 'sh', '-c', 'echo $$; read _'], { cwd: '/' });
+  const victim = Number((await other.waitForOutput(/^\d+$/m))[0]);
+  await migrateTo(lab, victim, 'n2');
+  const claimed = refusalText('foreign-pid-claimed', victim);
+  const threadsTag = 5 << 3; // in pstree.img
+  for (const [field, expected] of [
+    [Writer.create().uint32(threadsTag).uint32(victim), claimed],
+    [
+      Writer.create()
+        .uint32(threadsTag)
+        .uint64(2 ** 32 + victim),
+      claimed,
+    ],
+    [
+      Writer.create()
+        .uint32(threadsTag | 2)
+        .fork()
+        .uint32(victim)
+        .ldelim(),
+      /not a number/,
+    ], // packed
+  ] as const) {
+    await lie(`(description, images) => {
+      const { changeImage, changeEntries, withFields } = load('agent/platform/criu/image-format');
+      const field = Buffer.of(${field.finish().join()});
+      changeImage(images, 'pstree.img', (image) => changeEntries(image, (entry) => Buffer.concat([entry, field])));
+      require('fs').copyFileSync(images + '/core-${pid}.img', images + '/core-${victim}.img');
+      const asThread = (core) => withFields(core, new Map([[3, undefined], [4, undefined]]));
+      changeImage(images, 'core-${victim}.img', (image) => changeEntries(image, asThread));
+      return description;
+    }`);
+    expect(await returnHome()).toMatch(expected);
+  }
+  other.kill();
 });
 
 test('refuses an unused PID of the home node, and a huge process name', async () => {

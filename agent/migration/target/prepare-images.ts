@@ -1,10 +1,11 @@
 // Edits a tree's CRIU images for the restore, on the target node. An untrusted node can forge images that take
 // minutes to parse, so the images of a tainted tree are edited in a worker thread unless they are small.
 import { join } from 'node:path';
-import type { Refusal } from '../../../proto';
+import { refusal, type Refusal } from '../../../proto/errors';
+import { readImage } from '../../platform/criu/image-format';
 import { renameGhosts, type FileView } from '../../platform/criu/image-ghosts';
 import { markPrograms } from '../../platform/criu/image-programs';
-import { joinShimSession } from '../../platform/criu/image-sessions';
+import { findClaimedPid, joinShimSession } from '../../platform/criu/image-sessions';
 import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
 import { listFilesUpTo } from '../../platform/daemon/private-directory';
 import { WorkerPool } from '../../platform/daemon/worker-pool';
@@ -28,18 +29,25 @@ export interface ImageJob {
   readonly plan: ShimPlan;
   /** Whether krg-pages supplies memory that the images omit. */
   readonly isLazy: boolean;
+  /** The PIDs that the restore must leave free for other trees. */
+  readonly foreignPids: readonly number[];
 }
 
 /** The payload of the shim's START frame, or the reason why the user may not restore the images. */
 export type PreparedImages = { readonly start: Uint8Array } | { readonly refusal: Refusal };
 
 /** Edits the images in the calling thread. Throws if an image is malformed. */
-export async function editImages({ plan, isLazy }: ImageJob): Promise<PreparedImages> {
+export async function editImages({ plan, isLazy, foreignPids }: ImageJob): Promise<PreparedImages> {
   const { description, directory, owner } = plan;
   const user = owner.kind === 'user' ? owner.credentials : 'root';
-  const refusal = await renameGhosts(directory, user, fileViewOf(plan));
-  if (refusal !== undefined) return { refusal };
+  const ghostRefusal = await renameGhosts(directory, user, fileViewOf(plan));
+  if (ghostRefusal !== undefined) return { refusal: ghostRefusal };
   if (description.shimPid > 0 && !description.keepsSession) joinShimSession(directory, description.shimPid);
+  if (foreignPids.length > 0) {
+    const claimedPid = findClaimedPid(readImage(join(directory, 'pstree.img')), new Set(foreignPids));
+    if (claimedPid !== undefined)
+      return { refusal: refusal('foreign-pid-claimed', { pid: plan.pid, claimedPid }) };
+  }
   const start = startPayload(plan, isLazy);
   if (user !== 'root') prepareImagesForUser(directory, user);
   markPrograms(directory);

@@ -52,6 +52,7 @@ type Dependencies = Pick<
   | 'nativeDirectory'
   | 'nativeSockets'
   | 'peers'
+  | 'remoteTrees'
   | 'sandboxes'
   | 'table'
 >;
@@ -106,7 +107,7 @@ export async function restorePaused(
   }
   stepTimer.end('shim');
   announceLazyMemory(tree.pages, plan, agent.cgroups.path(`guests/${tree.pid}.${tree.generation}`));
-  const refusal = await runRestore(node, plan, tree.source, shim, isAborted);
+  const refusal = await runRestore(agent, plan, tree.source, shim, isAborted);
   stepTimer.end('restore');
   if (refusal !== undefined) return refusal;
   const comparingFiles = hasOpenedHeldFiles(agent, plan);
@@ -188,7 +189,7 @@ export async function checkStillPaused(node: string, tree: IncomingTree): Promis
 // Has the shim restore the tree, or start the program of a remote exec. Resolves with undefined when the tree
 // is paused, or with a refusal if the restore failed. Rejects if the shim dies or times out.
 async function runRestore(
-  node: string,
+  agent: Dependencies,
   plan: RestorePlan,
   source: number,
   shim: NativeLink,
@@ -198,7 +199,11 @@ async function runRestore(
   const comm = description.processes[0]?.comm ?? '';
   const prepared =
     program === undefined
-      ? await prepareImages({ plan, isLazy: lazy.length > 0 }, source, isAborted)
+      ? await prepareImages(
+          { plan, isLazy: lazy.length > 0, foreignPids: foreignPidsOf(agent, plan) },
+          source,
+          isAborted,
+        )
       : undefined;
   if (prepared !== undefined && 'refusal' in prepared) return cannotMigrate(pid, comm, prepared.refusal);
   if (streams.length > 0) shim.sendEncoded(streams);
@@ -210,7 +215,13 @@ async function runRestore(
   const error = explainRestoreFailure(directory, frame);
   return program === undefined
     ? refusal('criu-restore-failed', { pid, comm, error })
-    : refusal('remote-launch-failed', { comm, node, error });
+    : refusal('remote-launch-failed', { comm, node: agent.peers.self.name, error });
+}
+
+// A tainted tree that took the PID of another remote process would keep that process from returning home.
+function foreignPidsOf({ remoteTrees }: Dependencies, { pid, isFromUntrusted }: RestorePlan): number[] {
+  if (isFromUntrusted !== true) return [];
+  return remoteTrees.all().flatMap(({ record }) => (record.pid === pid ? [] : record.pids));
 }
 
 // Returns CRIU's own error, or the shim's message if CRIU did not start or had not yet written a log.
