@@ -10,8 +10,8 @@
  */
 #include "confinement/cgroup-programs.h"
 #include "lib/errors.h"
+#include "lib/injected-syscall.h"
 #include "lib/linux-calls.h"
-#include "lib/mappings.h"
 #include "lib/outsider.h"
 #include "lib/proc.h"
 #include "lib/seccomp-filter.h"
@@ -21,13 +21,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <linux/audit.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/auxv.h>
 #include <sys/ptrace.h>
 #include <sys/user.h>
 #include <sys/wait.h>
@@ -43,13 +41,12 @@ enum verdict {
 
 enum {
     THREAD_TIMEOUT_S = 5,
-    MAX_ATTEMPTS = 20,    /* a signal that arrives during an attempt takes precedence */
+    MAX_ATTEMPTS = 20,    /* a signal that arrives before the stop takes precedence */
     ERESTARTNOHAND = 514, /* the kernel restarts the call, unless a signal handler runs */
-    SYSCALL_STOP = SIGTRAP | 0x80,
-    SYSCALL_INSTRUCTION = 0x050f,
+    GET_ROBUST_LIST_32 = 312,
 };
 
-static bool has_timed_out, has_notify_filter;
+static bool has_notify_filter;
 
 static void interrupt_wait(int signal_number) {
     (void)signal_number;
@@ -77,80 +74,19 @@ static pid_t create_outsider_for(pid_t tid, pid_t *outer_pid) {
     return (pid_t)pid;
 }
 
-/* Returns the address of a syscall instruction in the vDSO of a stopped thread, or 0. */
-static unsigned long find_syscall_instruction(pid_t tid) {
-    char path[64], line[4608];
-    struct mapping mapping;
-    bool is_found = false;
-    const char *own_vdso = (const char *)getauxval(AT_SYSINFO_EHDR), *instruction = NULL;
-    snprintf(path, sizeof path, "/proc/%d/maps", tid);
-    FILE *maps = own_vdso == NULL ? NULL : fopen(path, "re");
-    if (maps == NULL) return 0;
-    while (!is_found && fgets(line, sizeof line, maps) != NULL)
-        is_found = parse_mapping(line, &mapping) && strcmp(mapping.name, "[vdso]") == 0;
-    fclose(maps);
-    /* The search ends at the first match, which every vDSO has for its fallback to real system calls. */
-    for (const char *at = own_vdso; is_found && instruction == NULL; at++)
-        if (memcmp(at, "\x0f\x05", 2) == 0) instruction = at;
-    if (instruction == NULL) return 0;
-    const unsigned long address = mapping.start + (unsigned long)(instruction - own_vdso);
-    return (ptrace(PTRACE_PEEKTEXT, tid, address, 0) & 0xffff) == SYSCALL_INSTRUCTION ? address : 0;
-}
-
-/*
- * Returns the wait status of the thread's next stop, or -1 if the thread has exited. After the timeout, stops
- * the thread wherever it is, so that its registers can be restored.
- */
-static int next_stop(pid_t tid) {
-    int status;
-    while (waitpid(tid, &status, __WALL) < 0) {
-        if (errno != EINTR) return -1;
-        has_timed_out = true;
-        ptrace(PTRACE_INTERRUPT, tid, 0, 0);
-    }
-    return WIFSTOPPED(status) ? status : -1;
-}
-
-/* Returns the signal that a stop has intercepted and that the thread must still receive, or 0. */
-static long intercepted_signal(int status) {
-    return status < 0 || status >> 16 != 0 || WSTOPSIG(status) == SYSCALL_STOP ? 0 : WSTOPSIG(status);
-}
-
-static bool run_to_syscall_stop(pid_t tid, int *status) {
-    *status = ptrace(PTRACE_SYSCALL, tid, 0, 0) == 0 ? next_stop(tid) : -1;
-    return *status >= 0 && WSTOPSIG(*status) == SYSCALL_STOP;
-}
-
-/*
- * Makes a stopped thread call get_robust_list(2), and restores the thread's registers. `status` receives the
- * last stop. The arguments are set at the entry of the call, because other threads control the code that runs
- * until then.
- */
-static enum verdict probe_landlock(pid_t tid, pid_t outsider, int *status) {
-    struct user_regs_struct original, call;
-    struct __ptrace_syscall_info entry;
-    enum verdict verdict = VERDICT_UNKNOWN;
-    if (ptrace(PTRACE_GETREGS, tid, 0, &original) != 0) return verdict;
+/* Makes a stopped thread call get_robust_list(2) for the outsider. */
+static enum verdict probe_landlock(pid_t tid, pid_t outsider) {
+    const struct injected_syscall call = {SYS_get_robust_list, GET_ROBUST_LIST_32, {(unsigned)outsider}};
+    struct user_regs_struct registers;
+    int result;
+    if (ptrace(PTRACE_GETREGS, tid, 0, &registers) != 0) return VERDICT_UNKNOWN;
     /* Some calls, such as epoll_wait(2), fail with EINTR merely because of the stop. */
-    if ((long)original.orig_rax >= 0 && (long)original.rax == -EINTR)
-        original.rax = -(unsigned long)ERESTARTNOHAND;
-    continue_short_transfer(tid, &original);
-    call = original;
-    call.rip = find_syscall_instruction(tid);
-    call.orig_rax = ~0UL;
-    call.rax = SYS_getpid;
-    if (call.rip != 0 && ptrace(PTRACE_SETREGS, tid, 0, &call) == 0 && run_to_syscall_stop(tid, status) &&
-        ptrace(PTRACE_GET_SYSCALL_INFO, tid, sizeof entry, &entry) > 0) {
-        const bool is_native = entry.arch == AUDIT_ARCH_X86_64;
-        call.orig_rax = is_native ? SYS_get_robust_list : ~0UL;
-        call.rdi = (unsigned)outsider;
-        call.rsi = call.rdx = 0;
-        if (ptrace(PTRACE_SETREGS, tid, 0, &call) == 0 && run_to_syscall_stop(tid, status) && is_native &&
-            ptrace(PTRACE_GETREGS, tid, 0, &call) == 0)
-            verdict = (long)call.rax == -EFAULT ? VERDICT_FREE : VERDICT_LANDLOCK;
-    }
-    ptrace(PTRACE_SETREGS, tid, 0, &original);
-    return verdict;
+    if ((long)registers.orig_rax >= 0 && (long)registers.rax == -EINTR)
+        registers.rax = -(unsigned long)ERESTARTNOHAND;
+    continue_short_transfer(tid, &registers);
+    if (ptrace(PTRACE_SETREGS, tid, 0, &registers) != 0 || !inject_syscall(tid, &call, &result))
+        return VERDICT_UNKNOWN;
+    return result == -EFAULT ? VERDICT_FREE : VERDICT_LANDLOCK;
 }
 
 static enum verdict try_thread(pid_t tid, pid_t outsider, bool checks_filter) {
@@ -165,19 +101,18 @@ static enum verdict try_thread(pid_t tid, pid_t outsider, bool checks_filter) {
      * The suspension takes effect at once, so the thread must be stopped, and must make no call of its own.
      */
     ptrace(PTRACE_SETOPTIONS, tid, 0, PTRACE_O_TRACESYSGOOD | PTRACE_O_SUSPEND_SECCOMP);
-    enum verdict verdict = VERDICT_UNKNOWN;
-    if (intercepted_signal(status) == 0) verdict = probe_landlock(tid, outsider, &status);
+    const long intercepted_signal = status >> 16 == 0 ? WSTOPSIG(status) : 0;
+    enum verdict verdict = intercepted_signal == 0 ? probe_landlock(tid, outsider) : VERDICT_UNKNOWN;
     if (verdict == VERDICT_FREE && checks_filter && !has_only_krgrun_filter(tid, has_notify_filter))
         verdict = VERDICT_FOREIGN_FILTER;
-    ptrace(PTRACE_DETACH, tid, 0, intercepted_signal(status));
+    ptrace(PTRACE_DETACH, tid, 0, intercepted_signal);
     return verdict;
 }
 
 static enum verdict inspect_thread(pid_t tid, pid_t outsider, bool checks_filter) {
     enum verdict verdict = VERDICT_UNKNOWN;
     alarm(THREAD_TIMEOUT_S);
-    for (int i = 0; i < MAX_ATTEMPTS && verdict == VERDICT_UNKNOWN && *failure() == '\0' && !has_timed_out;
-         i++)
+    for (int i = 0; i < MAX_ATTEMPTS && verdict == VERDICT_UNKNOWN && *failure() == '\0'; i++)
         verdict = try_thread(tid, outsider, checks_filter);
     if (verdict == VERDICT_UNKNOWN) fail("it did not complete the check");
     return verdict;

@@ -5,10 +5,10 @@
  */
 #include "criu-worker/yama.h"
 
-#include "criu-worker/injected-prctl.h"
 #include "lib/criu-worker.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
+#include "lib/injected-syscall.h"
 #include "lib/proc.h"
 #include "lib/process-handle.h"
 #include "lib/text-files.h"
@@ -26,6 +26,7 @@
 #include <sys/ptrace.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -36,6 +37,8 @@ enum {
     TICK_US = 10000,
     FREEZE_POLL_US = 50,
     MAX_OPEN_DIRECTORIES = 8,
+    PRCTL_32 = 172,
+    TRACE_OPTIONS = PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACEEXEC,
 };
 
 static int helper_socket = -1;
@@ -74,7 +77,7 @@ static bool for_each_thread(bool (*visit)(pid_t tid)) {
 
 /* Seizing does not disturb a thread, and keeps its ID from being reused. stop_thread() notices a failure. */
 static bool seize_thread(pid_t tid) {
-    ptrace(PTRACE_SEIZE, tid, 0, PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACEEXEC);
+    ptrace(PTRACE_SEIZE, tid, 0, TRACE_OPTIONS);
     return true;
 }
 
@@ -86,6 +89,8 @@ static bool stop_thread(pid_t tid) {
         return fail("thread %d did not stop", tid);
     if (stop.si_code != CLD_TRAPPED) return true; /* killed */
     if (stop.si_status >> 8 != PTRACE_EVENT_STOP) return fail("thread %d is not frozen", tid);
+    /* The preflight has not checked the filter of an orphan, which might kill the process for the call. */
+    ptrace(PTRACE_SETOPTIONS, tid, 0, TRACE_OPTIONS | PTRACE_O_SUSPEND_SECCOMP);
     pid_t *grown = reallocarray(stopped_threads, stopped_count + 1, sizeof *grown);
     if (grown == NULL) return fail("out of memory");
     stopped_threads = grown;
@@ -102,14 +107,14 @@ static bool shares_pid_namespace(const struct process_handle *process) {
 
 /* Yama records the tracer for a whole process, so only the main thread makes the call. */
 static bool name_tracer(pid_t tid, uid_t uid, pid_t tracer) {
+    const struct injected_syscall call = {SYS_prctl, PRCTL_32, {PR_SET_PTRACER, (unsigned)tracer}};
     struct process_handle process;
     int result = 0;
     if (tgkill(tid, tid, 0) != 0) return true;
     /* CRIU skips an orphan that is not the user's, and fails for such a process of the tree. */
     if (!open_process(&process, (struct process_ref){tid, read_start_ticks(tid), uid}))
         return clear_failure(), true;
-    const bool ok =
-        shares_pid_namespace(&process) && inject_prctl(tid, PR_SET_PTRACER, (unsigned)tracer, &result);
+    const bool ok = shares_pid_namespace(&process) && inject_syscall(tid, &call, &result);
     close_process(&process);
     return ok && (result == 0 || (result == -EINVAL && !has_yama) ||
                   fail("process %d cannot name its tracer: %s", tid, strerror(-result)));

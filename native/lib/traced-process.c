@@ -12,6 +12,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/rseq.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -176,6 +177,29 @@ bool block_signals(const struct tracee *tracee) {
 bool set_registers(pid_t tid, const struct user_regs_struct *registers) {
     if (control_thread(PTRACE_SETREGS, tid, registers) == 0) return true;
     return fail("cannot set the registers of thread %d: %m", tid);
+}
+
+/* Sets errno on failure, and otherwise leaves errno unchanged, unlike the C library's wrapper. */
+static uint64_t peek(pid_t tid, uint64_t address) {
+    uint64_t word = 0;
+    syscall(SYS_ptrace, PTRACE_PEEKDATA, tid, address, &word);
+    return word;
+}
+
+bool abort_rseq(pid_t tid, struct user_regs_struct *registers) {
+    struct __ptrace_rseq_configuration rseq;
+    if ((int)registers->orig_rax >= 0) return true; /* a sequence contains no system call */
+    if (trace(PTRACE_GET_RSEQ_CONFIGURATION, tid, sizeof rseq, &rseq) <= 0 || rseq.rseq_abi_pointer == 0)
+        return true;
+    errno = 0;
+    const uint64_t sequence = peek(tid, rseq.rseq_abi_pointer + offsetof(struct rseq, rseq_cs));
+    if (sequence != 0 && registers->rip - peek(tid, sequence + offsetof(struct rseq_cs, start_ip)) <
+                             peek(tid, sequence + offsetof(struct rseq_cs, post_commit_offset))) {
+        const uint64_t handler = peek(tid, sequence + offsetof(struct rseq_cs, abort_ip));
+        if ((uint32_t)peek(tid, handler - sizeof rseq.signature) != rseq.signature) errno = EINVAL;
+        if (errno == 0) registers->rip = handler;
+    }
+    return errno == 0 || fail("cannot abort the restartable sequence of thread %d: %m", tid);
 }
 
 bool stop_again(pid_t pid, pid_t tid) {

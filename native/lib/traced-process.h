@@ -59,6 +59,13 @@ bool block_signals(const struct tracee *tracee);
 bool set_registers(pid_t tid, const struct user_regs_struct *registers);
 
 /*
+ * If the thread has stopped inside a restartable sequence (rseq(2)), points `registers` at the abort handler,
+ * as the kernel would when it resumes the thread. Call before the thread runs injected code, because the
+ * kernel then forgets the sequence. The thread would later commit a result from stale per-CPU data.
+ */
+bool abort_rseq(pid_t tid, struct user_regs_struct *registers);
+
+/*
  * The result of run_leader(): the leader executed a new program, entered pause(2), or was lost (exit, timeout
  * or ptrace error).
  */

@@ -289,13 +289,15 @@ bool tracker_check(void) {
 
 /*
  * Opens the memory once the thread is stopped. From then on, the process cannot execute another program
- * without killing the thread. Also continues a transfer that the stop has cut short.
+ * without killing the thread. Also aborts a restartable sequence, or continues a transfer, that the stop has
+ * cut short.
  */
 static bool open_stopped_memory(struct seized_thread *seized, const struct process_handle *process) {
     char thread[32];
     snprintf(thread, sizeof thread, "task/%d", seized->tid);
     if (faccessat(process->directory, thread, F_OK, 0) != 0) return fail("thread %d exited", seized->tid);
     if ((seized->memory = open_process_memory(process, "mem", O_RDWR)) < 0) return false;
+    if (!abort_rseq(seized->tid, &seized->registers)) return false;
     continue_short_transfer(seized->tid, &seized->registers);
     return control_thread(PTRACE_SETREGS, seized->tid, &seized->registers) == 0 ||
            fail("cannot set the registers of thread %d: %m", seized->tid);

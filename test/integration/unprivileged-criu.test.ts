@@ -83,13 +83,8 @@ describe('naming the tracer of frozen processes', () => {
       start('sh', shell),
       start('sh', shell),
     ]);
-    const unchanged = [
-      signaled,
-      stopped,
-      await start(i386),
-      await start(compileFixture('rseq-spinner', scratch.path)),
-    ];
-    const children = [...unchanged, stopping];
+    const unchanged = [signaled, stopped, await start(i386)];
+    const children = [...unchanged, await start(compileFixture('rseq-spinner', scratch.path)), stopping];
     stopped.kill('SIGSTOP');
     await awaitStop(stopped);
     await Cgroups.freeze(freezeCgroup);

@@ -113,6 +113,30 @@ test.each(Object.keys(TRACERS))(
   60_000,
 );
 
+test.each([
+  ['krg-confinement', (pid: number) => execFileSync(join(native, 'krg-confinement'), ['landlock', `${pid}`])],
+  [
+    'krg-precopy',
+    (pid: number) => {
+      const request = encodeControl('PrecopyProcess', { ...ref, pid, tid: pid, asleepMs: 0 });
+      const input = encodeFrame(FRAME.precopyProcess, request);
+      spawnSync(join(native, 'krg-precopy'), [scratch.path, join(scratch.path, 'skip')], { input });
+    },
+  ],
+])('%s aborts the restartable sequence that it interrupts', async (_, trace) => {
+  victim.kill('SIGKILL');
+  victim = spawn(compileFixture('rseq-spinner', scratch.path));
+  await once(victim.stdout as NodeJS.ReadableStream, 'data');
+  const outerPid = victim.pid ?? 0;
+  ref = { outerPid, startTicks: readStat(outerPid)?.startTicks ?? 0, uid: 0 };
+  trace(outerPid);
+  victim.stdin?.write('\n');
+  await eventually(
+    () => Promise.resolve(victim.exitCode),
+    (code) => code === 0,
+  );
+});
+
 test("krg-precopy copies no smaps of a process that is not the user's", () => {
   const directory = mkdtempSync(join(scratch.path, 'smaps-'));
   const copiesFor = (uid: number): string[] => {

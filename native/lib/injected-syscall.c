@@ -1,9 +1,9 @@
 /*
- * Injects one prctl(2); see injected-prctl.h. The thread executes a single instruction of its vDSO, so no
- * code is patched. The call is chosen at the entry stop, so a user who has changed the vDSO cannot make
+ * Injects one system call; see injected-syscall.h. The thread executes a single instruction of its vDSO, so
+ * no code is patched. The call is chosen at the entry stop, so a user who has changed the vDSO cannot make
  * another call, such as execve(2), under root's ptrace.
  */
-#include "criu-worker/injected-prctl.h"
+#include "lib/injected-syscall.h"
 
 #include "lib/errors.h"
 #include "lib/mappings.h"
@@ -11,16 +11,14 @@
 
 #include <errno.h>
 #include <linux/audit.h>
-#include <linux/rseq.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ptrace.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { CODE_SEGMENT_64 = 0x33, PRCTL_32 = 172, SYSCALL_STOP = SIGTRAP | 0x80, MAX_VDSO_BYTES = 16384 };
+enum { CODE_SEGMENT_64 = 0x33, SYSCALL_STOP = SIGTRAP | 0x80, MAX_VDSO_BYTES = 16384 };
 
 /* Returns the address of a two-byte instruction in the thread's vDSO, or 0. */
 static unsigned long find_in_vdso(pid_t tid, const char *instruction) {
@@ -63,7 +61,7 @@ static bool run_to_syscall_stop(pid_t tid, const struct user_regs_struct *regist
     return WSTOPSIG(status) == SYSCALL_STOP;
 }
 
-static bool make_call(pid_t tid, struct user_regs_struct call, unsigned option, unsigned argument,
+static bool make_call(pid_t tid, struct user_regs_struct call, const struct injected_syscall *request,
                       int *result) {
     struct __ptrace_syscall_info entry;
     call.rip =
@@ -72,40 +70,23 @@ static bool make_call(pid_t tid, struct user_regs_struct call, unsigned option, 
     if (call.rip == 0) return fail("process %d has no vDSO", tid);
     if (!run_to_syscall_stop(tid, &call) || ptrace(PTRACE_GET_SYSCALL_INFO, tid, sizeof entry, &entry) <= 0)
         return false;
-    call.orig_rax = entry.arch == AUDIT_ARCH_X86_64 ? SYS_prctl : PRCTL_32;
-    call.rdi = call.rbx = option;
-    call.rsi = call.rcx = argument;
-    /* The preflight has not checked the filter of an orphan, which might kill the process for the call. */
-    ptrace(PTRACE_SETOPTIONS, tid, 0, PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACEEXEC | PTRACE_O_SUSPEND_SECCOMP);
+    call.orig_rax = entry.arch == AUDIT_ARCH_X86_64 ? request->number_64 : request->number_32;
+    call.rdi = call.rbx = request->arguments[0];
+    call.rsi = call.rcx = request->arguments[1];
+    call.rdx = request->arguments[2];
     if (!run_to_syscall_stop(tid, &call) || ptrace(PTRACE_GETREGS, tid, 0, &call) != 0) return false;
     *result = (int)call.rax;
     return true;
 }
 
-/*
- * Returns the thread's pointer to its current restartable sequence, or 0, and stores where the pointer is.
- * The kernel clears the pointer when the thread runs elsewhere, and would then not abort the sequence.
- */
-static long read_rseq_pointer(pid_t tid, unsigned long *address) {
-    struct __ptrace_rseq_configuration rseq;
-    if (ptrace(PTRACE_GET_RSEQ_CONFIGURATION, tid, sizeof rseq, &rseq) <= 0 || rseq.rseq_abi_pointer == 0)
-        return 0;
-    *address = rseq.rseq_abi_pointer + offsetof(struct rseq, rseq_cs);
-    const long pointer = ptrace(PTRACE_PEEKDATA, tid, *address, 0);
-    return pointer == -1 ? 0 : pointer;
-}
-
-bool inject_prctl(pid_t tid, unsigned option, unsigned argument, int *result) {
+bool inject_syscall(pid_t tid, const struct injected_syscall *request, int *result) {
     struct thread thread = {.tid = tid};
     const struct tracee tracee = {.pid = tid, .count = 1, .threads = &thread};
-    unsigned long rseq_address = 0;
     if (ptrace(PTRACE_GETREGS, tid, 0, &thread.registers) != 0 ||
         ptrace(PTRACE_GETSIGMASK, tid, sizeof thread.mask, &thread.mask) != 0)
         return fail("cannot read the state of process %d: %m", tid);
-    const long rseq_pointer = read_rseq_pointer(tid, &rseq_address);
-    const bool ok = block_signals(&tracee) && make_call(tid, thread.registers, option, argument, result);
+    if (!abort_rseq(tid, &thread.registers)) return false;
+    const bool ok = block_signals(&tracee) && make_call(tid, thread.registers, request, result);
     if (!restore_threads(&tracee)) return fail("cannot restore process %d: %m", tid);
-    /* Only now is it certain that the process has not executed another program; see control_thread(). */
-    if (rseq_pointer != 0) ptrace(PTRACE_POKEDATA, tid, rseq_address, rseq_pointer);
     return ok || fail("process %d did not complete the injected call", tid);
 }
