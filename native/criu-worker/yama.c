@@ -9,14 +9,18 @@
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/injected-syscall.h"
+#include "lib/privileges.h"
 #include "lib/proc.h"
 #include "lib/process-handle.h"
+#include "lib/syscall-filter.h"
 #include "lib/text-files.h"
 #include "lib/user-credentials.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <limits.h>
+#include <linux/capability.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -40,6 +44,24 @@ enum {
     PRCTL_32 = 172,
     TRACE_OPTIONS = PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACEEXEC,
 };
+
+/* The user owns /proc/PID/mem and, during a dump, cgroup.freeze. */
+static const uint64_t CAPABILITIES = 1 << CAP_SYS_PTRACE | 1 << CAP_DAC_OVERRIDE;
+
+/* clang-format off */
+static const struct syscall_rule RULES[] = {
+    ALLOW_IF_MASKED(openat, 2, O_CREAT | O_TRUNC, 0), ALLOW(pread64), ALLOW(stat), ALLOW(newfstatat),
+    ALLOW(pidfd_open), ALLOW_IF(tgkill, 2, 0), ALLOW(wait4), ALLOW(sendto),
+    /* No request attaches to a further thread. */
+    ALLOW_IF(ptrace, 0, PTRACE_GETREGS), ALLOW_IF(ptrace, 0, PTRACE_SETREGS),
+    ALLOW_IF(ptrace, 0, PTRACE_GETSIGMASK), ALLOW_IF(ptrace, 0, PTRACE_SETSIGMASK),
+    ALLOW_IF(ptrace, 0, PTRACE_GETSIGINFO), ALLOW_IF(ptrace, 0, PTRACE_GET_SYSCALL_INFO),
+    ALLOW_IF(ptrace, 0, PTRACE_GET_RSEQ_CONFIGURATION), ALLOW_IF(ptrace, 0, PTRACE_PEEKDATA),
+    ALLOW_IF(ptrace, 0, PTRACE_SYSCALL), ALLOW_IF(ptrace, 0, PTRACE_INTERRUPT),
+    ALLOW_IF(ptrace, 0, PTRACE_DETACH),
+};
+/* clang-format on */
+static struct allowlist allowlist = ALLOWLIST(RULES);
 
 static int helper_socket = -1;
 static bool has_yama;
@@ -110,7 +132,7 @@ static bool name_tracer(pid_t tid, uid_t uid, pid_t tracer) {
     const struct injected_syscall call = {SYS_prctl, PRCTL_32, {PR_SET_PTRACER, (unsigned)tracer}};
     struct process_handle process;
     int result = 0;
-    if (tgkill(tid, tid, 0) != 0) return true;
+    if (tgkill(tid, tid, 0) != 0 && errno == ESRCH) return true;
     /* CRIU skips an orphan that is not the user's, and fails for such a process of the tree. */
     if (!open_process(&process, (struct process_ref){tid, read_start_ticks(tid), uid}))
         return clear_failure(), true;
@@ -137,9 +159,19 @@ static bool await_frozen(void) {
     return true;
 }
 
+/*
+ * Call once the threads are stopped, because only a tracer with CAP_SYS_ADMIN and without a filter may
+ * suspend seccomp. Until then, the helper reads nothing but the cgroups' names and thread IDs.
+ */
+static bool drop_privileges(void) {
+    return (keep_capabilities(CAPABILITIES) || fail("cannot drop capabilities: %m")) &&
+           install_allowlist(&allowlist);
+}
+
 /* The second listing proves that a seized thread is a member, and not a later holder of a member's ID. */
 static bool name_tracer_in_cgroup(uid_t uid, pid_t tracer) {
-    bool ok = for_each_thread(seize_thread) && for_each_thread(stop_thread) && set_frozen("0");
+    bool ok =
+        for_each_thread(seize_thread) && for_each_thread(stop_thread) && drop_privileges() && set_frozen("0");
     for (size_t i = 0; ok && i < stopped_count; i++) ok = name_tracer(stopped_threads[i], uid, tracer);
     ok = set_frozen("1") && ok;
     for (size_t i = 0; i < stopped_count; i++) ptrace(PTRACE_DETACH, stopped_threads[i], 0, 0);
@@ -153,6 +185,9 @@ static void interrupt_wait(int signal_number) {
 /* Waits for the freezer's path, and replies with the reason for a failure, or with an empty string. */
 _Noreturn static void run_helper(int socket, int freezer_fd, uid_t uid, pid_t worker) {
     close_all_except(0, (int[]){socket, freezer_fd}, 2);
+    /* Both steps precede the freeze. drop_privileges() repeats a step that has failed. */
+    keep_capabilities(CAPABILITIES | 1 << CAP_SYS_ADMIN);
+    compile_allowlist(&allowlist);
     if (recv(socket, freezer, sizeof freezer - 1, 0) <= 0) _exit(0);
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
     setitimer(ITIMER_REAL, &(struct itimerval){.it_value.tv_sec = TIMEOUT_S, .it_interval.tv_usec = TICK_US},

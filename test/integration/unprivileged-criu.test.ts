@@ -46,12 +46,12 @@ describe('naming the tracer of frozen processes', () => {
     return child;
   }
 
-  // In place of CRIU, a shell exits as soon as the request arrives.
-  function requestDump(): Promise<number | null> {
+  // In place of CRIU, a shell exits as soon as the request arrives, and `check` succeeds.
+  function requestDump(check = 'true'): Promise<number | null> {
     const worker = new CriuWorker({
       nativeDirectory: join(__dirname, '../../native/build'),
       commandPrefix: [],
-      command: ['bash', '-c', `head -c 1 <&$KRG_CRIU_SOCKET && exit ${CRIU_STATUS}`],
+      command: ['bash', '-c', `head -c 1 <&$KRG_CRIU_SOCKET && ${check} && exit ${CRIU_STATUS}`],
       environment: ['KRG_ASSUME_YAMA=1'],
       owner: { kind: 'user', credentials: { uid: USER, gid: USER, groups: [], bounding: 0 } },
     });
@@ -109,6 +109,23 @@ describe('naming the tracer of frozen processes', () => {
       (codes) => !codes.includes(null),
     );
     expect(exits).toEqual([5, 0, 0, 0, 0]);
+  });
+
+  test("confines the helper, which still suspends a process's own seccomp filter", async () => {
+    // In seccomp's strict mode, the kernel kills the process for any call but read, write and exit.
+    const program = `import ctypes
+call, byte = ctypes.CDLL(None).syscall, ctypes.create_string_buffer(1)
+call(317, 0, 0, None); call(1, 1, byte, 1); call(0, 0, byte, 1); call(60, 0)`;
+    const child = await start('/usr/bin/python3', ['-c', program]);
+    const exit = once(child, 'exit');
+    await Cgroups.freeze(freezeCgroup);
+    // The helper is the worker's youngest child. The capabilities are SYS_PTRACE and DAC_OVERRIDE.
+    const helper = '$(grep -oP "\\d+(?= $)" /proc/$PPID/task/$PPID/children)';
+    const check = `grep -qzP '(?s)CapPrm:\\t0+80002\\n.*Seccomp:\\t2' /proc/${helper}/status`;
+    expect(await requestDump(check)).toBe(CRIU_STATUS);
+    child.stdin.write('\n');
+    Cgroups.thaw(freezeCgroup);
+    expect(await exit).toEqual([0, null]);
   });
 
   test("injects nothing into another user's process, and leaves the cgroup frozen", async () => {
