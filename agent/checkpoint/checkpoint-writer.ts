@@ -38,6 +38,7 @@ import { createFinalDirectory } from '../platform/criu/pre-dump-rounds';
 import { outsiderOf } from '../migration/source/hidden-confinement';
 import { readPrivilegedScheduling } from '../platform/criu/thread-scheduling';
 import { toOwner } from '../platform/linux/proc/credentials';
+import { processRef } from '../platform/linux/proc/process-ref';
 import { readHardLimits } from '../platform/linux/proc/hard-limits';
 import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
 import { findWrittenByOthers } from '../migration/home/appended-files';
@@ -433,7 +434,7 @@ export class CheckpointWriter {
     await disconnectSyslog(agent, facts);
     const threads = await readWaits(
       agent,
-      facts.processes.map(({ outerPid }) => outerPid),
+      facts.processes.map((process) => processRef(process, toOwner(facts.user))),
       tree.sleepStartsMs,
     );
     const processes = await describeFrozenProcesses(agent, facts, []);

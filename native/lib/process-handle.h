@@ -45,8 +45,8 @@ void close_process(struct process_handle *process);
 bool verify_process(const struct process_handle *process);
 
 /*
- * Opens "mem" or "pagemap" of a process whose memory the user may read. The descriptor stays bound to the
- * current address space, and does not follow execve(2). Returns -1 on failure.
+ * Opens "mem", "maps" or "pagemap" of a process whose memory the user may read. The descriptor stays bound to
+ * the current address space, and does not follow execve(2). Returns -1 on failure.
  */
 int open_process_memory(const struct process_handle *process, const char *name, int flags);
 

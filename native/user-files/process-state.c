@@ -5,7 +5,6 @@
  * system hangs.
  */
 #include "lib/errors.h"
-#include "lib/linux-calls.h"
 #include "lib/process-handle.h"
 #include "streams/terminal-settings.h"
 #include "user-files/user-files.h"
@@ -20,21 +19,6 @@
 
 /* The terminal flag EXTPROC. krg-shim sets the flag for its own use, so the reported settings omit it. */
 static const uint32_t EXTPROC_FLAG = 0x10000;
-
-/*
- * Caches the pidfd, because callers often copy a thousand descriptors of one process in a row. On ESRCH the
- * pidfd is reopened, because another process may have the PID by now.
- */
-static int copy_descriptor(long pid, long number) {
-    static long cached_pid;
-    static int pidfd = -1;
-    int fd = pid == cached_pid ? pidfd_getfd(pidfd, (int)number) : -1;
-    if (fd >= 0 || (pid == cached_pid && errno != ESRCH)) return fd;
-    if (pidfd >= 0) close(pidfd);
-    pidfd = pidfd_open((pid_t)pid);
-    cached_pid = pid;
-    return pidfd < 0 ? -1 : pidfd_getfd(pidfd, (int)number);
-}
 
 /* Callers often copy a thousand descriptors of one process in a row. */
 static struct process_handle cached = {.pidfd = -1, .directory = -1};
@@ -73,10 +57,10 @@ int copy_socket(const char *argument) {
     return fd;
 }
 
-void query_terminal(const DescriptorRef *query) {
+void query_terminal(const ExpectedDescriptor *query) {
     struct kernel_termios settings;
     struct winsize size;
-    int fd = copy_descriptor(query->outer_pid, query->fd);
+    int fd = copy_expected_descriptor(query);
     if (fd >= 0 && get_termios(fd, &settings) && ioctl(fd, TIOCGWINSZ, &size) == 0) {
         settings.local &= ~EXTPROC_FLAG;
         WindowSize *window = CONTROL(window_size, .rows = size.ws_row, .columns = size.ws_col,
@@ -87,16 +71,28 @@ void query_terminal(const DescriptorRef *query) {
     if (fd >= 0) close(fd);
 }
 
+static int open_expected_memory(const ExpectedProcess *expected) {
+    struct process_handle process;
+    if (!open_expected_process(&process, expected)) return -1;
+    int memory = open_process_memory(&process, "mem", O_RDONLY);
+    close_process(&process);
+    return memory;
+}
+
 void query_timespecs(const MemoryAddresses *query) {
+    int memory = -1;
     for (size_t i = 0; i < query->n_addresses; i++) {
         struct timespec time = {0};
-        char path[64];
-        snprintf(path, sizeof path, "/proc/%d/mem", query->addresses[i]->outer_pid);
-        int memory = open(path, O_RDONLY | O_CLOEXEC);
+        const ExpectedProcess *process = query->addresses[i]->process;
+        /* The threads of a process are adjacent, and share one verification. */
+        if (i == 0 || process->outer_pid != query->addresses[i - 1]->process->outer_pid) {
+            if (memory >= 0) close(memory);
+            memory = open_expected_memory(process);
+        }
         bool is_read = memory >= 0 && pread(memory, &time, sizeof time,
                                             (off_t)query->addresses[i]->address) == (ssize_t)sizeof time;
         print_result(CONTROL(timespec, .has_ms = is_read,
                              .ms = (double)time.tv_sec * 1e3 + (double)time.tv_nsec / 1e6));
-        if (memory >= 0) close(memory);
     }
+    if (memory >= 0) close(memory);
 }

@@ -40,7 +40,7 @@ static void handle_query(const struct frame *frame, command_runner *runner) {
     case FRAME_QUERY_PATHS: query_paths(query = UNPACK_OR_DIE(paths_query, frame)); break;
     case FRAME_QUERY_BOOT_ID: query_boot_id(); break;
     case FRAME_QUERY_PROC_FILES: query_proc_files(query = UNPACK_OR_DIE(proc_files_query, frame)); break;
-    case FRAME_QUERY_TERMINAL: query_terminal(query = UNPACK_OR_DIE(descriptor_ref, frame)); break;
+    case FRAME_QUERY_TERMINAL: query_terminal(query = UNPACK_OR_DIE(expected_descriptor, frame)); break;
     case FRAME_QUERY_TIMESPECS: query_timespecs(query = UNPACK_OR_DIE(memory_addresses, frame)); break;
     case FRAME_QUERY_LOCK_NUMBERS:
         query_lock_numbers(query = UNPACK_OR_DIE(expected_descriptors, frame));
@@ -48,7 +48,7 @@ static void handle_query(const struct frame *frame, command_runner *runner) {
     case FRAME_QUERY_SOCKET_FILES:
         query_socket_files(query = UNPACK_OR_DIE(socket_files_query, frame));
         break;
-    case FRAME_QUERY_RESIDENT: query_resident_ranges(query = UNPACK_OR_DIE(process_ids, frame)); break;
+    case FRAME_QUERY_RESIDENT: query_resident_ranges(query = UNPACK_OR_DIE(expected_processes, frame)); break;
     case FRAME_QUERY_UNIX_SOCKETS: query_unix_sockets(query = UNPACK_OR_DIE(expected_process, frame)); break;
     case FRAME_QUERY_OPTIONS: query_socket_options(query = UNPACK_OR_DIE(expected_descriptors, frame)); break;
     case FRAME_QUERY_WATCHES: query_watches(query = UNPACK_OR_DIE(watches_query, frame)); break;

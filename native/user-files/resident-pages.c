@@ -65,14 +65,14 @@ static void scan_pages(int pagemap, const char *path, unsigned long from, unsign
     }
 }
 
-static void scan_process(long pid) {
+static void scan_process(const ExpectedProcess *expected) {
     static char *line;
     static size_t size;
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%ld/pagemap", pid);
-    int pagemap = open(path, O_RDONLY | O_CLOEXEC);
-    snprintf(path, sizeof path, "/proc/%ld/maps", pid);
-    FILE *maps = pagemap < 0 ? NULL : fopen(path, "re");
+    struct process_handle process;
+    if (!open_expected_process(&process, expected)) return;
+    int pagemap = open_process_memory(&process, "pagemap", O_RDONLY);
+    FILE *maps = pagemap < 0 ? NULL : fdopen(open_process_memory(&process, "maps", O_RDONLY), "r");
+    close_process(&process);
     while (maps != NULL && getline(&line, &size, maps) > 0) {
         unsigned long from, to, offset, inode;
         int path_offset = 0;
@@ -97,10 +97,10 @@ static int compare_ranges(const void *left, const void *right) {
     return path_order != 0 ? path_order : first->begin < second->begin ? -1 : first->begin > second->begin;
 }
 
-void query_resident_ranges(const ProcessIds *query) {
+void query_resident_ranges(const ExpectedProcesses *query) {
     range_count = 0;
     pages_left = MAX_PAGES;
-    for (size_t i = 0; i < query->n_outer_pids; i++) scan_process(query->outer_pids[i]);
+    for (size_t i = 0; i < query->n_processes; i++) scan_process(query->processes[i]);
     size_t count = range_count;
     qsort(ranges, count, sizeof *ranges, compare_ranges);
     size_t output_bytes = 0;

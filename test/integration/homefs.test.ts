@@ -31,6 +31,7 @@ import { createServer, type TLSSocket } from 'node:tls';
 import { decodeControl, encodeControl, type HeldLock } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { ServerBarrier } from '../../agent/migration/sandbox/file-barrier';
 import { prefetchFiles } from '../../agent/migration/sandbox/prefetch-files';
@@ -391,7 +392,9 @@ test('prefetches the resident parts of mapped files, which can then be read with
   const outside = runAs(UID, [...reader, 'read']);
   await once(outside.stdout ?? outside, 'data');
   const files = new UserFiles(NATIVE);
-  const used = await files.residentRanges([outside.pid ?? 0]);
+  const used = await files.residentRanges(
+    identifyProcesses([outside.pid ?? 0]).map((found) => ({ ...found, uid: UID })),
+  );
   files.close();
   expect(used.some(({ path, offset, bytes }) => path === file && offset <= 4 << 20 && bytes < 3 << 20)).toBe(
     true,

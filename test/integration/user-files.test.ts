@@ -93,13 +93,13 @@ time.sleep(60)`;
   const child = spawn('python3', ['-c', script], { stdio: ['ignore', 'pipe', 'inherit'] });
   const [output] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
   const [address = '', slave, device] = output.split(' ');
-  const outerPid = child.pid ?? 0;
-  expect(await files.terminal(outerPid, Number(slave))).toMatch(/^0:0:0:0:[0-9a-f]{72}$/);
-  expect(await files.terminal(outerPid, Number(device))).toBeUndefined();
+  const ref = { ...NO_PROCESS, ...identifyProcesses([child.pid ?? 0])[0] };
+  expect(await files.terminal(ref, Number(slave))).toMatch(/^0:0:0:0:[0-9a-f]{72}$/);
+  expect(await files.terminal(ref, Number(device))).toBeUndefined();
   expect(
     await files.readTimespecs([
-      { outerPid, address: BigInt(address) },
-      { outerPid, address: 1n },
+      { ...ref, address: BigInt(address) },
+      { ...ref, address: 1n },
     ]),
   ).toEqual([3005, undefined]);
   child.kill();

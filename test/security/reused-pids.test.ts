@@ -120,6 +120,23 @@ print(flush=True); input()`;
     expect(await read({ ...real, uid: ATTACKER })).toEqual(['', '', 0]);
   });
 
+  test('reads no timeout, terminal or resident page of another process than the expected one', async () => {
+    const program = `import ctypes, os
+os.dup2(os.openpty()[1], 9); timeout = (ctypes.c_long * 2)(3, 0)
+while True: print(end=str(ctypes.addressof(timeout)), flush=True); input()`;
+    const real = { ...(await replaceVictim(['python3', '-c', program])), uid: 0 };
+    victim.stdin?.write('\n');
+    const address = BigInt(String(await nextLine()));
+    const read = async (ref: ProcessRef): Promise<unknown[]> => [
+      ...(await files.readTimespecs([{ ...ref, address }])),
+      await files.terminal(ref, 9),
+      (await files.residentRanges([ref])).length > 0,
+    ];
+    expect(await read(real)).toEqual([3000, expect.any(String), true]);
+    expect(await read({ ...real, startTicks: startTicks - 1 })).toEqual([undefined, undefined, false]);
+    expect(await read({ ...real, uid: ATTACKER })).toEqual([undefined, undefined, false]);
+  });
+
   test("clears no robust list of a process that is no longer the user's", async () => {
     const program = `import ctypes
 head = (ctypes.c_long * 3)(1, 0, 0); ctypes.CDLL(None).syscall(273, head, 24)

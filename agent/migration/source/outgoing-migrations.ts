@@ -68,6 +68,7 @@ import { readPrivilegedScheduling } from '../../platform/criu/thread-scheduling'
 import { clocksOf } from '../../platform/linux/proc/clocks';
 import { rootOf } from '../../platform/linux/proc/proc';
 import { toOwner } from '../../platform/linux/proc/credentials';
+import { processRef } from '../../platform/linux/proc/process-ref';
 import { WarmWorkers } from '../../platform/criu/warm-workers';
 import { measureSleeps } from '../../platform/linux/task-clocks';
 import { withWatchedPaths } from './watched-paths';
@@ -407,7 +408,7 @@ export class OutgoingMigrations {
     tree.socketHandover = socketHandover;
     const waits = await readWaits(
       this.agent,
-      facts.processes.map((process) => process.outerPid),
+      facts.processes.map((process) => processRef(process, toOwner(facts.user))),
       tree.sleepStartsMs,
     );
     const { mustEndFirst, noPostcopyReason } = findSourceConflicts(facts, {

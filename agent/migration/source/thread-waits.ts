@@ -140,19 +140,21 @@ export async function readWaits(
     files,
     sleepTimes,
   }: { readonly files: Pick<UserFiles, 'readTimespecs'>; readonly sleepTimes: SleepTimes },
-  outerPids: readonly number[],
+  processes: readonly ProcessRef[],
   sleepStartsMs?: ReadonlyMap<number, number>,
 ): Promise<Map<number, ThreadWait>> {
   const nowMs = performance.now();
-  const { monotonicUs } = clocksOf(outerPids[0] ?? 0); // a tree has one time namespace
+  const { monotonicUs } = clocksOf(processes[0]?.outerPid ?? 0); // a tree has one time namespace
   const waits = new Map<number, ThreadWait>();
   const reader = new FrozenSyscallReader();
-  for (const outerPid of outerPids) {
+  const sleeping: (ProcessRef & { innerTid: number; thread: ThreadWait; address: bigint })[] = [];
+  for (const process of processes) {
+    const { outerPid } = process;
     for (const tid of listTasks(outerPid)) {
       const signals = readSignals(outerPid, tid);
       if (signals === undefined) continue;
       const wait = await readWait(reader, sleepTimes, outerPid, tid, nowMs);
-      waits.set(signals.innerTid, {
+      const thread = {
         ...wait,
         asleepMs: Math.max(wait.asleepMs, nowMs - (sleepStartsMs?.get(tid) ?? nowMs)),
         monotonicUs,
@@ -161,13 +163,12 @@ export async function readWaits(
         ip: wait.call?.args.at(-1),
         blocked: signals.blocked,
         sleepMs: undefined,
-      });
+      };
+      waits.set(signals.innerTid, thread);
+      const address = timespecAddress(thread);
+      if (address !== undefined) sleeping.push({ ...process, innerTid: signals.innerTid, thread, address });
     }
   }
-  const sleeping = [...waits].flatMap(([innerTid, thread]) => {
-    const address = timespecAddress(thread);
-    return address === undefined ? [] : [{ innerTid, thread, outerPid: thread.outerPid, address }];
-  });
   const times = await files.readTimespecs(sleeping);
   for (const [index, { innerTid, thread }] of sleeping.entries())
     waits.set(innerTid, { ...thread, sleepMs: times[index] });

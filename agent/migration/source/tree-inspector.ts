@@ -88,6 +88,7 @@ import {
   type TreeFacts,
 } from '../preflight/tree-facts';
 import { toOwner } from '../../platform/linux/proc/credentials';
+import { NO_PROCESS, processRef, processRefs } from '../../platform/linux/proc/process-ref';
 import { homeUidOf, isMappedId, withHomeIds } from '../../platform/linux/mapped-users';
 
 type Dependencies = Pick<
@@ -279,9 +280,9 @@ export class TreeInspector {
 
   // Lists the resident ranges of mapped files, for the target to prefetch. Errors are ignored, because a
   // missing list only slows the migration down.
-  private residentFiles({ processes }: TreeFacts): Promise<FileRange[]> {
-    const outerPids = processes.map(({ outerPid }) => outerPid);
-    return this.agent.files.residentRanges(outerPids).catch(() => []);
+  private residentFiles({ processes, user }: TreeFacts): Promise<FileRange[]> {
+    const refs = processes.map((process) => processRef(process, toOwner(user)));
+    return this.agent.files.residentRanges(refs).catch(() => []);
   }
 
   /**
@@ -308,7 +309,12 @@ export class TreeInspector {
 
   // Returns a refusal if the tree is interactive: the tree has a window, or runs in the foreground of a
   // terminal in non-canonical mode. An automatic migration would affect the user without asking.
-  private async whyInteractive({ processes, channels, hasWindow }: TreeFacts): Promise<Refusal | undefined> {
+  private async whyInteractive({
+    processes,
+    channels,
+    hasWindow,
+    user,
+  }: TreeFacts): Promise<Refusal | undefined> {
     if (hasWindow) return refusal('has-window');
     const terminal = channels.find(({ kind }) => kind === 'tty');
     const holder = processes.find(({ pid }) => pid === terminal?.pid);
@@ -317,7 +323,9 @@ export class TreeInspector {
       return pgrp !== undefined && pgrp === tpgid;
     });
     if (terminal === undefined || holder === undefined || !isInForeground) return undefined;
-    const settings = await this.agent.files.terminal(holder.outerPid, terminal.fd).catch(() => undefined);
+    const settings = await this.agent.files
+      .terminal(processRef(holder, toOwner(user)), terminal.fd)
+      .catch(() => undefined);
     return settings !== undefined && isNonCanonical(settings) ? refusal('interactive-terminal') : undefined;
   }
 
@@ -705,14 +713,12 @@ export class TreeInspector {
     facts: TreeFacts,
     knownChannels: readonly { id: number; kind: string; direction: string; path: string; shared: boolean }[],
   ): Promise<TreeDescription['channels']> {
+    const refs = processRefs(facts.processes, toOwner(facts.user));
     const openChannels = await Promise.all(
       facts.channels.map(async (channel) => ({
         ...channel,
         key: channel.restoreKey,
-        tty: await this.agent.files.channelTerminal(
-          this.agent.table.byPid(channel.pid)?.outerPid ?? 0,
-          channel,
-        ),
+        tty: await this.agent.files.channelTerminal(refs.get(channel.pid) ?? NO_PROCESS, channel),
       })),
     );
     const closedChannels = knownChannels.filter(

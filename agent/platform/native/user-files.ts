@@ -230,28 +230,24 @@ export class UserFiles {
 
   /**
    * Returns the window size and termios of the terminal behind a descriptor, formatted for `Channel.tty` in
-   * proto/peer.proto. Returns undefined if the descriptor is closed, has been hung up or is not a terminal.
+   * proto/peer.proto. Returns undefined if the descriptor is closed, has been hung up or is not a terminal,
+   * or if the process is not the expected one.
    */
-  async terminal(outerPid: number, fd: number): Promise<string | undefined> {
-    const request = encodeControl('DescriptorRef', { outerPid, fd });
-    const [settings] = await this.query(
-      FRAME.queryTerminal,
-      request,
-      'TerminalSettings',
-      uidOf({ outerPid }),
-    );
+  async terminal(process: ProcessRef, fd: number): Promise<string | undefined> {
+    const request = encodeControl('ExpectedDescriptor', { process, fd });
+    const [settings] = await this.query(FRAME.queryTerminal, request, 'TerminalSettings', uidOf(process));
     if (settings === undefined) return undefined;
     const { rows, columns, xPixels, yPixels } = settings.size;
     return [rows, columns, xPixels, yPixels, settings.termios.toString('hex')].join(':');
   }
 
   /**
-   * Returns the value of `Channel.tty` for a channel of the process `outerPid`.
+   * Returns the value of `Channel.tty` for a channel of `process`.
    *
    * @throws {RefusalError} if the channel's terminal has been closed or hung up
    */
-  async channelTerminal(outerPid: number, { kind, pid, fd, path }: ChannelPlan): Promise<string> {
-    const settings = kind === 'tty' ? await this.terminal(outerPid, fd) : '';
+  async channelTerminal(process: ProcessRef, { kind, pid, fd, path }: ChannelPlan): Promise<string> {
+    const settings = kind === 'tty' ? await this.terminal(process, fd) : '';
     if (settings === undefined) throw new RefusalError(refusal('terminal-hung-up', { pid, fd, path }));
     return settings;
   }
@@ -321,8 +317,12 @@ export class UserFiles {
   }
 
   /** Returns the ranges of memory-mapped files that are resident in the given processes. */
-  async residentRanges(outerPids: readonly number[]): Promise<FileRange__Output[]> {
-    return this.query(FRAME.queryResident, encodeControl('ProcessIds', { outerPids }), 'ResidentRange');
+  async residentRanges(processes: readonly ProcessRef[]): Promise<FileRange__Output[]> {
+    return this.query(
+      FRAME.queryResident,
+      encodeControl('ExpectedProcesses', { processes }),
+      'ResidentRange',
+    );
   }
 
   /**
@@ -364,16 +364,16 @@ export class UserFiles {
 
   /**
    * Reads a struct timespec from each address in a process's memory, and returns the values in milliseconds.
-   * An entry is undefined if the address is unreadable.
+   * An entry is undefined if the address is unreadable, or if the process is not the expected one.
    */
   async readTimespecs(
-    addresses: readonly { readonly outerPid: number; readonly address: bigint }[],
+    addresses: readonly (ProcessRef & { readonly address: bigint })[],
   ): Promise<(number | undefined)[]> {
     if (addresses.length === 0) return [];
     // An address that a number cannot hold exactly is not a user address.
     const toNumber = (address: bigint): number => (address <= Number.MAX_SAFE_INTEGER ? Number(address) : 0);
     const request = encodeControl('MemoryAddresses', {
-      addresses: addresses.map(({ outerPid, address }) => ({ outerPid, address: toNumber(address) })),
+      addresses: addresses.map(({ address, ...process }) => ({ process, address: toNumber(address) })),
     });
     return (await this.query(FRAME.queryTimespecs, request, 'Timespec')).map(({ ms }) => ms);
   }

@@ -49,7 +49,7 @@ import { labelReason } from '../../migration/preflight/confinement';
 import { processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
 import { listTreeFiles, type TreeFile } from '../../migration/preflight/tree-files';
 import { subordinateGroupReason } from '../../platform/linux/subordinate-ids';
-import { anyUserRef } from '../../platform/linux/proc/process-ref';
+import { anyUserRef, processRef } from '../../platform/linux/proc/process-ref';
 
 /** The state that the program inherits from the krgrun process. */
 export interface LaunchFacts extends LaunchPlan {
@@ -239,7 +239,7 @@ export async function describeLaunch(
       facts.channels.map(async (channel) => ({
         ...channel,
         key: channel.restoreKey,
-        tty: await agent.files.channelTerminal(outerPid, channel),
+        tty: await agent.files.channelTerminal(processRef(process, toOwner(facts.user)), channel),
       })),
     ),
     files: [
