@@ -707,7 +707,7 @@ export const PROCESS_STATE_REFUSALS = {
   'elevated-program': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>
-      `process ${pid} has become root below a user's krgrun, krgcapset or migrated program, and may hold that user's descriptors`,
+      `process ${pid} has become root after a user started it or its ancestor, and may hold that user's descriptors`,
     summary: "A user's process has become root, as through sudo.",
     remedy: 'Start the program with `sudo krgrun`.',
   },
