@@ -22,6 +22,10 @@
 
 /* A node sends its own certificate and that of the CA. Both have P-256 keys and names of limited length. */
 #define MAX_MEMBER_CHAIN_BYTES 2048
+/* OpenSSL compares the lists of a ClientHello in quadratic time. A post-quantum key share has 1216 bytes. */
+#define MAX_MEMBER_MESSAGE_BYTES 4096
+/* A peer could otherwise send each byte of a long message as a record of its own. */
+#define MAX_HANDSHAKE_RECORDS 256
 /* OpenSSL sends two tickets per connection. */
 #define MAX_SESSION_TICKETS 16
 /* From RFC 8879 and OpenSSL 3.2. The headers of OpenSSL 3.0 define neither value. */
@@ -34,22 +38,25 @@
  */
 static const unsigned char FIELD_TYPE[] = {0x2a, 0x86, 0x48, 0xce, 0x3d, 0x01};
 
-static int ticket_count_index;
+static int ticket_count_index, record_count_index;
 
-/* Counts a ticket, and returns the number of tickets that the connection has received. */
-static uintptr_t count_ticket(SSL *connection) {
-    uintptr_t count = (uintptr_t)SSL_get_ex_data(connection, ticket_count_index) + 1;
-    return SSL_set_ex_data(connection, ticket_count_index, (void *)count) == 1 ? count : UINTPTR_MAX;
+/* Increments the connection's counter in the data slot `index`, and returns the new value. */
+static uintptr_t increment(SSL *connection, int index) {
+    uintptr_t count = (uintptr_t)SSL_get_ex_data(connection, index) + 1;
+    return SSL_set_ex_data(connection, index, (void *)count) == 1 ? count : UINTPTR_MAX;
 }
 
 static bool is_expensive(SSL *connection, const unsigned char *message, size_t length) {
+    // The agent presents a certificate only to other nodes. The messages of a web server, such as the server
+    // of an eviction notice, may be longer.
+    const bool is_member = SSL_get_certificate(connection) != NULL;
+    if (is_member && length > MAX_MEMBER_MESSAGE_BYTES) return true;
     if (message[0] == SSL3_MT_KEY_UPDATE) return true; /* Node.js never sends one */
-    if (message[0] == SSL3_MT_NEWSESSION_TICKET) return count_ticket(connection) > MAX_SESSION_TICKETS;
+    if (message[0] == SSL3_MT_NEWSESSION_TICKET)
+        return increment(connection, ticket_count_index) > MAX_SESSION_TICKETS;
     if (message[0] == COMPRESSED_CERTIFICATE) return true;
     if (message[0] != SSL3_MT_CERTIFICATE) return false;
-    // The agent presents a certificate only to other nodes. The chain of a web server, such as the server of
-    // an eviction notice, may be longer.
-    if (SSL_get_certificate(connection) != NULL && length > MAX_MEMBER_CHAIN_BYTES) return true;
+    if (is_member && length > MAX_MEMBER_CHAIN_BYTES) return true;
     return memmem(message, length, FIELD_TYPE, sizeof FIELD_TYPE) != NULL;
 }
 
@@ -61,6 +68,9 @@ static bool is_expensive(SSL *connection, const unsigned char *message, size_t l
 static void filter_message(int is_sent, int version, int type, const void *message, size_t length,
                            SSL *connection, void *unused) {
     (void)version, (void)unused;
+    if (!is_sent && type == SSL3_RT_HEADER && SSL_in_init(connection) &&
+        increment(connection, record_count_index) > MAX_HANDSHAKE_RECORDS)
+        SSL_set_shutdown(connection, SSL_RECEIVED_SHUTDOWN); /* as if the peer had closed the connection */
     if (is_sent || type != SSL3_RT_HANDSHAKE || length <= SSL3_HM_HEADER_LENGTH) return;
     if (is_expensive(connection, message, length))
         memset((unsigned char *)message + SSL3_HM_HEADER_LENGTH, 0xff, length - SSL3_HM_HEADER_LENGTH);
@@ -80,6 +90,7 @@ static void filter_context(void *context, void *value, CRYPTO_EX_DATA *data, int
 void *napi_register_module_v1(void *environment, void *exports) {
     (void)environment;
     ticket_count_index = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL, 0, NULL, NULL, NULL, NULL);
+    record_count_index = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL, 0, NULL, NULL, NULL, NULL);
     CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL_CTX, 0, NULL, filter_context, NULL, NULL);
     return exports;
 }

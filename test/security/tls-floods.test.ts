@@ -1,11 +1,8 @@
 // Tests that a peer cannot occupy the agent's main thread with TLS messages and records that carry no request.
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
-import { Socket } from 'node:net';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { createAuthority } from '../../agent/cluster/rpc/certificates';
-import { FrameFilter } from '../../agent/cluster/rpc/frame-filter';
 import { withLab } from '../helpers/lab';
 import { scratchDirectory } from '../helpers/scratch';
 
@@ -60,17 +57,41 @@ test.each([
   }
 });
 
-test("closes a peer's connections when they deliver too many short records in one turn", async () => {
-  const survives = (unknownAt: string, recordBytes: number): boolean => {
-    const { socket } = new FrameFilter(new Socket(), 'server', { unknownAt });
-    const record = Buffer.alloc(recordBytes);
-    for (let count = 0; count < 10_000; count++) socket.push(record);
-    const isOpen = !socket.destroyed;
-    socket.destroy();
-    return isOpen;
-  };
-  expect([survives('attacker', 1), survives('attacker', 1)]).toEqual([true, false]);
-  expect([survives('other', 512), survives('other', 1)]).toEqual([true, true]);
-  await nextTurn();
-  expect(survives('attacker', 1)).toBe(true);
+// The machine's openssl.cnf may restrict the groups, and so hide OpenSSL's defaults.
+async function attack(...args: string[]): Promise<string> {
+  const { certPem, keyPem } = await createAuthority('server', new Date());
+  const env = { ...process.env, OPENSSL_CONF: '/dev/null' };
+  const options = { input: certPem + keyPem, env, encoding: 'utf8', timeout: 60_000 } as const;
+  return execFileSync(
+    process.execPath,
+    [join(__dirname, '../helpers/tls-attacks.cjs'), ...args],
+    options,
+  ).trim();
+}
+
+test.each([
+  ['X25519', 'accepted'],
+  ['ffdhe8192', 'rejected'],
+  ['P-521', 'rejected'],
+])('a key exchange with %s is %s', async (group, expected) => {
+  expect(await attack('keyExchange', group)).toBe(expected);
+});
+
+test.each([
+  [1000, 512, 'accepted'],
+  [5000, 512, 'rejected'],
+  [1000, 1, 'rejected'],
+])(
+  'a ClientHello with %d extra bytes, in records of %d bytes, is %s',
+  async (extra, recordBytes, expected) => {
+    expect(await attack('longHello', String(extra), String(recordBytes))).toBe(expected);
+  },
+);
+
+test('completes a burst of handshakes, but only four in one turn of the event loop', async () => {
+  expect(Number(await attack('handshakeBurst'))).toBeLessThanOrEqual(4);
+});
+
+test("delivers all data of a peer's costly connections, but reads few connections in one turn", async () => {
+  expect(Number(await attack('costlyData'))).toBeLessThanOrEqual(2);
 });

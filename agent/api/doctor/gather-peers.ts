@@ -12,6 +12,7 @@ import { isConnectionFailure } from '../../../proto/connection-failure';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import type { TlsFiles } from '../../cluster/rpc/peer-client';
 import { isCertificateOf, probe, PROBE_TIMEOUT_MS } from '../../cluster/rpc/probe';
+import { TLS_PARAMETERS } from '../../cluster/rpc/tls-parameters';
 import { comparableAccounts } from './accounts';
 import type { CallFailure, PeerAnswer, PeerFacts } from './facts';
 import { validityOf } from './gather-machine';
@@ -33,7 +34,7 @@ type Limiter = <T>(work: () => Promise<T>) => Promise<T>;
  */
 export function gatherPeers(nodes: readonly ClusterNode[], tls: TlsFiles): Promise<PeerFacts[]> {
   const credentials = {
-    context: createSecureContext({ ca: tls.ca, cert: tls.cert, key: tls.key }),
+    context: createSecureContext({ ca: tls.ca, cert: tls.cert, key: tls.key, ...TLS_PARAMETERS }),
     authority: new X509Certificate(tls.ca),
   };
   const limit = createLimiter(MAX_CONCURRENT_CALLS);

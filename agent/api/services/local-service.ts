@@ -239,7 +239,7 @@ export class LocalService {
     });
     server
       .createConnectionInjector(ServerCredentials.createInsecure())
-      .injectConnection(new FrameFilter(socket, 'client'));
+      .injectConnection(new FrameFilter(socket, 'client', uid ? `local ${uid}` : undefined));
   }
 
   close(): void {

@@ -141,12 +141,11 @@ export class JoinServer {
       // Include the CA certificate in the chain, because a joining machine knows only the CA's fingerprint.
       cert: Buffer.concat([this.tls.cert, this.tls.ca]),
       key: this.tls.key,
-      minVersion: 'TLSv1.3',
       ALPNProtocols: ['h2'],
     });
     listener.on('connection', (socket: Socket) => connectionLimiter.add(socket));
     listener.on('secureConnection', (socket) =>
-      injector.injectConnection(new FrameFilter(socket, 'client', { unknownAt: socket.remoteAddress ?? '' })),
+      injector.injectConnection(new FrameFilter(socket, 'client', 'join port')),
     );
     this.listener = listener;
     try {

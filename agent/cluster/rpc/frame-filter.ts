@@ -6,8 +6,7 @@ import type { Http2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
-import type { Sender } from './peer-budget';
-import { limitShortRecords } from './record-floods';
+import { shareReadSlice } from './read-scheduling';
 
 // The constants are from RFC 9113, sections 3.4, 4 and 6.
 const CLIENT_PREFACE_BYTES = 24;
@@ -78,16 +77,16 @@ export class FrameFilter extends Duplex {
   /** Runs during a write, and after the last one. */
   private writeTimer: NodeJS.Timeout | undefined;
 
-  /** @param sender whose short TLS records are limited; undefined for a local caller */
+  /** @param sliceKey names the connections that share a time slice; see `shareReadSlice` */
   constructor(
     readonly socket: Socket,
     peer: Role,
-    sender?: Sender,
+    sliceKey?: string,
   ) {
     // The filter queues the parts of one chunk at most, because a high-water mark counts bytes and not objects.
     super({ readableHighWaterMark: 0 });
     coalesceQueuedChunks(socket);
-    if (sender !== undefined) limitShortRecords(socket, sender);
+    if (sliceKey !== undefined) shareReadSlice(socket, sliceKey);
     const check = createFrameCheck(peer);
     socket.setNoDelay();
     socket.on('data', (chunk: Buffer) => {

@@ -17,7 +17,7 @@ import { Http2SubchannelConnector } from '@grpc/grpc-js/build/src/transport';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import { exposeFilteredSocket, FrameFilter } from './frame-filter';
 import { memberOf } from './member-names';
-import { isRestricted } from './peer-budget';
+import { budgetKey, isRestricted } from './peer-budget';
 
 type StreamHandler = (interceptors: unknown, stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
@@ -82,7 +82,7 @@ function filterIfRestricted(socket: Duplex): Duplex {
   if (!(socket instanceof TLSSocket)) return socket;
   const member = memberOf(socket.getPeerCertificate()?.subject?.CN);
   return member === undefined || isRestricted(member)
-    ? new FrameFilter(socket, 'server', member ?? { unknownAt: socket.remoteAddress ?? '' })
+    ? new FrameFilter(socket, 'server', budgetKey(member ?? { unknownAt: socket.remoteAddress ?? '' }))
     : socket;
 }
 

@@ -2,20 +2,26 @@
 // connection floods. Used by the agent's peer port and by the join port.
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TlsOptions } from 'node:tls';
+import { HandshakeRotation } from './read-scheduling';
+import { TLS_PARAMETERS } from './tls-parameters';
 
 const MAX_PENDING = 64;
 // Generous, because a real node completes the TLS handshake within milliseconds unless the node is overloaded.
 const HANDSHAKE_TIMEOUT_MS = 30_000;
 
-/** Creates a TLS server that closes a connection whose handshake fails or stalls. */
+/** Creates a TLS server that runs few handshakes at a time, and closes a connection whose handshake fails or stalls. */
 export function createTlsServer(options: TlsOptions): Server {
-  // Node.js only reports the timeout, and leaves the socket open.
-  return createServer({ handshakeTimeout: HANDSHAKE_TIMEOUT_MS, ...options }).on(
-    'tlsClientError',
-    (error: NodeJS.ErrnoException, socket) => {
+  const rotation = new HandshakeRotation();
+  return createServer({ ...TLS_PARAMETERS, handshakeTimeout: HANDSHAKE_TIMEOUT_MS, ...options })
+    .on('connection', (socket: Socket) => rotation.add(socket))
+    .on('secureConnection', (socket) => {
+      const { _parent: tcpSocket } = socket as unknown as { _parent: Socket };
+      rotation.remove(tcpSocket);
+    })
+    .on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
+      // Node.js only reports the timeout, and leaves the socket open.
       if (error.code === 'ERR_TLS_HANDSHAKE_TIMEOUT') socket.destroy();
-    },
-  );
+    });
 }
 
 /**

@@ -27,6 +27,7 @@ import { decodeRefusal, refusal, refused } from '../../../proto/errors';
 import { createGatedClient } from './gate';
 import type { MethodsOf } from './handlers';
 import { memberOf, type NamedMember } from './member-names';
+import { TLS_PARAMETERS } from './tls-parameters';
 import type { Sender } from './peer-budget';
 
 export interface TlsFiles {
@@ -78,7 +79,7 @@ const contexts = new WeakMap<Buffer, SecureContext>();
  * a key, and a starting node dials all of its peers.
  */
 export function clientContext({ ca, cert, key }: TlsFiles): SecureContext {
-  const context = contexts.get(cert) ?? createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3' });
+  const context = contexts.get(cert) ?? createSecureContext({ ca, cert, key, ...TLS_PARAMETERS });
   contexts.set(cert, context);
   return context;
 }

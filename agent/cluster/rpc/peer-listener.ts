@@ -10,6 +10,7 @@ import { RELAY_PROTOCOL } from './relay-socket';
 import { ConnectionCounter } from '../../platform/native/peer-credentials';
 import type { Roster } from './roster';
 import { createTlsServer, HandshakeLimiter } from './handshake-limiter';
+import { TLS_PARAMETERS } from './tls-parameters';
 import type { TlsFiles } from './peer-client';
 
 const RPC_PROTOCOL = 'h2';
@@ -27,7 +28,7 @@ interface ConnectionHandlers {
 }
 
 function contextOf({ ca, cert, key }: TlsFiles): SecureContextOptions {
-  return { ca, cert, key, minVersion: 'TLSv1.3' };
+  return { ca, cert, key, ...TLS_PARAMETERS };
 }
 
 /** Starts passing TCP connections to `accept`. Rejects if the port cannot be bound. */

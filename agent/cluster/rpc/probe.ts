@@ -2,6 +2,7 @@
 // and leaves the verification of the server's certificate to the caller.
 import type { X509Certificate } from 'node:crypto';
 import { connect, type SecureContext, type TLSSocket } from 'node:tls';
+import { TLS_PARAMETERS } from './tls-parameters';
 import { classifyConnectionError, type ConnectionFailure } from '../../../proto/connection-failure';
 import { commonNameIn, isSameHolder, memberOf, type NamedMember } from './member-names';
 
@@ -28,7 +29,7 @@ export function probe(
     host,
     port,
     rejectUnauthorized: false,
-    minVersion: 'TLSv1.3',
+    ...TLS_PARAMETERS,
     ALPNProtocols: ['h2'],
     ...(secureContext && { secureContext }),
   });

@@ -5,8 +5,9 @@ import { connect, type TLSSocket } from 'node:tls';
 import { encodeFrame, encodeJoin, FRAME, type JoinTarget } from '../../platform/native/frames';
 import { FramedSocket } from '../../platform/native/framed-socket';
 import type { NamedMember } from './member-names';
-import { budgetOf, type PeerBudget } from './peer-budget';
+import { budgetKey, isRestricted, budgetOf, type PeerBudget } from './peer-budget';
 import { certificateCheck, clientContext, type TlsFiles } from './peer-client';
+import { shareReadSlice } from './read-scheduling';
 
 /** The ALPN protocol name that selects a relay connection instead of gRPC on the agent's port. */
 export const RELAY_PROTOCOL = 'krg-relay';
@@ -84,6 +85,7 @@ export class RelaySocket extends FramedSocket {
       },
     });
     const relay: RelaySocket = new RelaySocket(socket, budgetOf(peer), false);
+    if (isRestricted(peer)) shareReadSlice(socket, budgetKey(peer));
     const connectTimer = setTimeout(() => relay.close(), CONNECT_TIMEOUT_MS);
     socket.once('connect', () => {
       clearTimeout(connectTimer);

@@ -18,7 +18,7 @@ import type { ServiceBinding } from './handlers';
 import type { Logger } from '../../platform/daemon/log';
 import { memberOf, type NamedMember } from './member-names';
 import { limitOpenCalls } from './open-calls';
-import { budgetOf, isRestricted, MAX_OVERDRAFT_MS, type Sender } from './peer-budget';
+import { budgetKey, budgetOf, isRestricted, MAX_OVERDRAFT_MS, type Sender } from './peer-budget';
 import { every } from '../../platform/daemon/ticker';
 import { FrameFilter } from './frame-filter';
 
@@ -124,7 +124,8 @@ export class RpcServer {
     cachePeerCertificate(socket);
     this.connections.set(name, connection);
     socket.once('close', () => this.connections.get(name) === connection && this.connections.delete(name));
-    if (isRestricted(sender)) this.injectors[1]?.injectConnection(new FrameFilter(socket, 'client', sender));
+    if (isRestricted(sender))
+      this.injectors[1]?.injectConnection(new FrameFilter(socket, 'client', budgetKey(sender)));
     else this.injectors[0]?.injectConnection(socket);
   }
 

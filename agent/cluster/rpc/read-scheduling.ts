@@ -1,0 +1,106 @@
+// Bounds the time that one turn of the event loop spends on the sockets of a possible attacker. Node.js reads up to
+// 2 MiB of every readable socket per turn. The TLS and HTTP/2 work for those bytes happens before the gate (gate.ts)
+// sees a message, and the sender chooses how costly each byte is. A socket that waits here loses nothing.
+import type { Socket } from 'node:net';
+
+const SLICE_MS = 20;
+const MAX_READING_HANDSHAKES = 4;
+const ROTATION_INTERVAL_MS = 4;
+
+/** The libuv stream of a socket. `reading` is whether the socket's JavaScript stream wants data. */
+interface StreamHandle {
+  readonly reading?: boolean;
+  readStart(): void;
+  readStop(): void;
+}
+
+// `socket.pause()` would not do: a paused socket keeps reading until it has buffered enough plaintext.
+function setReading(socket: Socket, isAllowed: boolean): void {
+  const { _handle: handle } = socket as { _handle?: StreamHandle | null };
+  if (socket.destroyed) return;
+  if (!isAllowed) handle?.readStop();
+  else if (handle?.reading === true) handle.readStart();
+}
+
+/** The sockets that share one time slice per turn, in the order in which they resume. */
+class ReadGroup {
+  readonly sockets = new Set<Socket>();
+  private sliceEndMs: number | undefined;
+  private isResting = false;
+
+  /** Call for each chunk. When the slice is used up, no socket of the group is read for as long again. */
+  onChunk(socket: Socket): void {
+    if (this.isResting) return setReading(socket, false);
+    const nowMs = performance.now();
+    if (this.sliceEndMs === undefined) setImmediate(() => (this.sliceEndMs = undefined));
+    this.sliceEndMs ??= nowMs + SLICE_MS;
+    if (nowMs < this.sliceEndMs) return;
+    if (this.sockets.delete(socket)) this.sockets.add(socket);
+    this.setResting(true);
+    setTimeout(() => this.setResting(false), SLICE_MS);
+  }
+
+  private setResting(isResting: boolean): void {
+    this.isResting = isResting;
+    for (const socket of this.sockets) setReading(socket, !isResting);
+  }
+}
+
+const groups = new Map<string, ReadGroup>();
+
+/** Makes `socket` share a time slice per turn of the event loop with the other sockets that have the same `key`. */
+export function shareReadSlice(socket: Socket, key: string): void {
+  if (socket.destroyed) return;
+  const group = groups.get(key) ?? new ReadGroup();
+  groups.set(key, group);
+  group.sockets.add(socket);
+  socket.once('close', () => {
+    group.sockets.delete(socket);
+    if (group.sockets.size === 0) groups.delete(key);
+  });
+  const push = socket.push.bind(socket);
+  socket.push = (chunk: Buffer | null): boolean => {
+    group.onChunk(socket);
+    return push(chunk);
+  };
+}
+
+/**
+ * Reads only a few of a server's unfinished TLS handshakes at a time, in round-robin order. A time slice is
+ * impossible here, because Node.js calls no JavaScript during a handshake.
+ */
+export class HandshakeRotation {
+  private readonly reading = new Set<Socket>();
+  private readonly waiting = new Set<Socket>();
+  private timer: NodeJS.Timeout | undefined;
+
+  /** Adds a TCP socket that the TLS server has just wrapped. */
+  add(socket: Socket): void {
+    socket.once('close', () => this.remove(socket));
+    if (this.waiting.size === 0 && this.reading.size < MAX_READING_HANDSHAKES)
+      return void this.reading.add(socket);
+    this.waiting.add(socket);
+    process.nextTick(() => setReading(socket, false)); // after the TLS socket has started to read
+    this.timer ??= setTimeout(() => this.rotate(), ROTATION_INTERVAL_MS);
+  }
+
+  /** Removes a socket whose handshake has ended. */
+  remove(socket: Socket): void {
+    this.reading.delete(socket);
+    if (this.waiting.delete(socket)) setReading(socket, true);
+  }
+
+  private rotate(): void {
+    for (const socket of this.reading) {
+      setReading(socket, false);
+      this.waiting.add(socket);
+    }
+    this.reading.clear();
+    for (const socket of this.waiting) {
+      if (this.reading.size === MAX_READING_HANDSHAKES) break;
+      this.remove(socket);
+      this.reading.add(socket);
+    }
+    this.timer = this.waiting.size === 0 ? undefined : setTimeout(() => this.rotate(), ROTATION_INTERVAL_MS);
+  }
+}

@@ -1,0 +1,91 @@
+// Usage: tls-attacks.cjs ATTACK [ARGUMENT...], with a certificate and its key on standard input. Runs one attack on
+// the agent's TLS server in this process, and prints the result. For test/security/tls-floods.test.ts.
+'use strict';
+
+const { once } = require('node:events');
+const { readFileSync } = require('node:fs');
+const net = require('node:net');
+const path = require('node:path');
+const { Duplex } = require('node:stream');
+const tls = require('node:tls');
+const { FrameFilter } = require('../../dist/agent/cluster/rpc/frame-filter');
+const { createTlsServer } = require('../../dist/agent/cluster/rpc/handshake-limiter');
+const { loadCertificateFilter } = require('../../dist/agent/platform/native/certificate-filter');
+
+const CONNECTIONS = 30;
+const HANDSHAKE_RECORD = 22;
+const RECORD_HEADER_BYTES = 5;
+const WINDOW_UPDATE = Buffer.from('00000408000000000000000001', 'hex');
+
+loadCertificateFilter(path.join(__dirname, '../../native/build'));
+const pem = readFileSync(0);
+const server = createTlsServer({ cert: pem, key: pem });
+const address = () => ({ host: '127.0.0.1', port: server.address().port, rejectUnauthorized: false });
+
+function report(result) {
+  process.stdout.write(`${result}\n`, () => process.exit());
+}
+
+/** Returns a function to call once per connection. After the last call, reports the most calls in one turn. */
+function countPerTurn() {
+  let [total, inTurn, most] = [0, 0, 0];
+  return () => {
+    setImmediate(() => (inTurn = 0));
+    most = Math.max(most, ++inTurn);
+    if (++total === CONNECTIONS) report(most);
+  };
+}
+
+/** Resolves with the record of a ClientHello that is about `extraBytes` longer than usual. */
+function captureHello(extraBytes) {
+  const ALPNProtocols = Array.from({ length: extraBytes / 100 }, () => 'x'.repeat(99));
+  return new Promise((resolve) =>
+    tls.connect({ socket: new Duplex({ read() {}, write: resolve }), ALPNProtocols }),
+  );
+}
+
+const ATTACKS = {
+  keyExchange(ecdhCurve) {
+    tls.connect({ ...address(), ecdhCurve }, () => report('accepted')).on('error', () => report('rejected'));
+  },
+
+  async longHello(extraBytes, recordBytes) {
+    const hello = await captureHello(Number(extraBytes));
+    const records = [];
+    for (let at = RECORD_HEADER_BYTES; at < hello.length; at += Number(recordBytes)) {
+      const part = hello.subarray(at, at + Number(recordBytes));
+      records.push(Buffer.of(HANDSHAKE_RECORD, 3, 3, part.length >> 8, part.length), part);
+    }
+    net
+      .connect(address())
+      .once('data', ([type]) => report(type === HANDSHAKE_RECORD ? 'accepted' : 'rejected'))
+      .once('end', () => report('rejected'))
+      .write(Buffer.concat(records));
+  },
+
+  async handshakeBurst() {
+    server.on('secureConnection', countPerTurn());
+    const sockets = [];
+    while (sockets.length < CONNECTIONS) {
+      sockets.push(net.connect(address()));
+      await Promise.all([once(sockets.at(-1), 'connect'), once(server, 'connection')]);
+    }
+    for (const socket of sockets) tls.connect({ socket, rejectUnauthorized: false });
+  },
+
+  // The consumer of each frame takes longer than a time slice, as a parser does with a flood.
+  async costlyData() {
+    const [count, clients] = [countPerTurn(), []];
+    while (clients.length < CONNECTIONS) {
+      clients.push(tls.connect(address()));
+      const [socket] = await once(server, 'secureConnection');
+      new FrameFilter(socket, 'server', 'attacker').on('data', () => {
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 25);
+        count();
+      });
+    }
+    for (const client of clients) client.write(WINDOW_UPDATE);
+  },
+};
+
+server.listen(0, '127.0.0.1', () => ATTACKS[process.argv[2]](...process.argv.slice(3)));
