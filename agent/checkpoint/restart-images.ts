@@ -7,6 +7,7 @@ import { PSTREE_FIELD } from '../platform/criu/image-sessions';
 import { renameGhosts } from '../platform/criu/image-ghosts';
 import { changeEntries, changeImage, entriesOf, numberIn, withFields } from '../platform/criu/image-format';
 import { removeCopyOnError, removeCopy, makeDecompressedCopy } from '../platform/criu/compressed-memory';
+import { NumberSet } from '../../proto/number-set';
 import { prepareImagesForUser } from '../platform/criu/unprivileged-images';
 
 const FIRST_EXTERNAL_ID = 2; // the first ID that `renumberExternalLeaders` assigns
@@ -44,12 +45,14 @@ export function highestPid(images: string): number {
  * would first try to raise pid_max, which fails when CRIU runs as a user.
  */
 export function renumberExternalLeaders(image: Buffer): Buffer {
-  const treePids = new Set(entriesOf(image).map(({ message }) => numberIn(message, PSTREE_FIELD.pid)));
-  const externalIds = new Map<number, number>();
+  const treePids = new NumberSet(
+    entriesOf(image).map(({ message }) => numberIn(message, PSTREE_FIELD.pid) ?? -1),
+  );
+  const externalIds = new Map<string, number>(); // not numbers, for the same reason as NumberSet
   const mapLeaderId = (leader = 0): number => {
     if (treePids.has(leader)) return leader;
-    const number = externalIds.get(leader) ?? FIRST_EXTERNAL_ID + externalIds.size;
-    externalIds.set(leader, number);
+    const number = externalIds.get(`#${leader}`) ?? FIRST_EXTERNAL_ID + externalIds.size;
+    externalIds.set(`#${leader}`, number);
     return number;
   };
   return changeEntries(image, (entry) =>

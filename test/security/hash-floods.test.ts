@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import { Writer } from 'protobufjs/light';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
+import { renumberExternalLeaders } from '../../agent/checkpoint/restart-images';
 import { assertOwnProcesses } from '../../agent/migration/common/sanitize-description';
 import { ghostsIn } from '../../agent/platform/criu/image-ghosts';
+import { ANSWERS_FILE, takeAnswers } from '../../agent/platform/criu/image-prctl';
 import { appendedEnds, sizesOfTerminals, writtenFiles } from '../../agent/platform/criu/images';
 import { DISPLAY_PID_LIMIT } from '../../proto/pid';
 import { scratchDirectory } from '../helpers/scratch';
@@ -85,6 +87,30 @@ test("the IDs of a dump's ghosts", () =>
   expectNoSlowdown(ordinaryNumbers, collidingNumbers, (ids) => {
     const remaps = imageWith(ids.map((id) => Writer.create().uint32(0x08).uint32(id).uint32(0x18).uint32(1)));
     return () => expect(ghostsIn(remaps).size).toBeGreaterThan(1000);
+  }));
+
+test("a dump's answers about threads that the tree lacks are dropped", () => {
+  writeFileSync(
+    join(scratch.path, ANSWERS_FILE),
+    Int32Array.from([7, 8, 9].flatMap((tid) => [tid, 0, 0, 0])),
+  );
+  expect([...takeAnswers(scratch.path, new Set([8])).keys()]).toEqual([8]);
+});
+
+test("the PIDs in a checkpoint's process tree", () =>
+  expectNoSlowdown(ordinaryNumbers, collidingNumbers, (pids) => {
+    const image = imageWith(
+      pids.slice(0, KEY_COUNT).map((pid) =>
+        Writer.create()
+          .uint32(0x08)
+          .uint32(pid)
+          .uint32(0x18)
+          .uint32(pids[0] ?? 0)
+          .uint32(0x20)
+          .uint32(pids[0] ?? 0),
+      ),
+    );
+    return () => renumberExternalLeaders(image);
   }));
 
 test("the numbers of a dump's terminals", () =>

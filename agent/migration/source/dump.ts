@@ -127,7 +127,7 @@ export async function runDump(
   const readingCalls = readAllThreadCalls(waits); // while CRIU runs, to keep the reads out of the downtime
   const [status, threadCalls] = await Promise.all([dumping, readingCalls]);
   stepTimer.end('dump');
-  const answers = takeAnswers(tree.directory);
+  const answers = takeAnswers(tree.directory, waits);
   const confined = dumpedLandlockReason(tree, root, criu.outsider, answers, waits);
   if (status !== 0)
     return dumpRefusal(pid, root.stat.comm, explainFailure(tree.directory, 'dump', status), confined);

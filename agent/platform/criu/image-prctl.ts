@@ -34,18 +34,22 @@ export interface Answers {
 /** A call of prctl(2). `tid` is the thread's ID in the images. */
 export type PrctlCall = readonly [tid: number, option: number, first: number | bigint, second: number];
 
-/** Returns the answers of a finished dump by the thread ID in the images, and removes their file. */
-export function takeAnswers(directory: string): Map<number, Answers> {
+/**
+ * Returns the answers of a finished dump by the thread ID in the images, and removes their file. Keeps only the
+ * answers of `threads`, because a user's CRIU can invent a million IDs that collide in a Map.
+ */
+export function takeAnswers(directory: string, threads: { has(tid: number): boolean }): Map<number, Answers> {
   const file = join(directory, ANSWERS_FILE);
   const bytes = existsSync(file) ? readImage(file) : Buffer.alloc(0);
   rmSync(file, { force: true });
   const answers = new Map<number, Answers>();
   for (let at = 0; at + ANSWER_BYTES <= bytes.length; at += ANSWER_BYTES)
-    answers.set(bytes.readInt32LE(at), {
-      mdwe: bytes.readInt32LE(at + 4),
-      memoryMerge: bytes.readInt32LE(at + 8),
-      outsiderAccess: bytes.readInt32LE(at + 12),
-    });
+    if (threads.has(bytes.readInt32LE(at)))
+      answers.set(bytes.readInt32LE(at), {
+        mdwe: bytes.readInt32LE(at + 4),
+        memoryMerge: bytes.readInt32LE(at + 8),
+        outsiderAccess: bytes.readInt32LE(at + 12),
+      });
   return answers;
 }
 

@@ -84,7 +84,7 @@ const OPERATIONS: readonly ((directory: string) => unknown)[] = [
   ...[markPrograms, encodeWatchFlags],
   (directory) => forceAppendMode(directory, new Set([LOG.path])),
   (directory) => setProcessFlags(directory, 1, 1 << 28),
-  (directory) => writePrctlCalls(directory, [], takeAnswers(directory)),
+  (directory) => writePrctlCalls(directory, [], takeAnswers(directory, { has: () => true })),
 ];
 
 async function run(operate: (directory: string) => unknown, directory: string): Promise<void> {
