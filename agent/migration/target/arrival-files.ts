@@ -16,7 +16,7 @@ import { refuse } from '../../../proto/errors';
 import { DIAL_ADVICE, type DataRoute } from '../../cluster/rpc/data-route';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
-import { isKernelAtLeast, MIN_CONFINEMENT_KERNEL } from '../../platform/linux/kernel-features';
+import { kernelNeededForTaint } from '../../platform/linux/kernel-features';
 import { readMounts } from '../../platform/linux/proc/proc';
 import { prefetchFiles } from '../sandbox/prefetch-files';
 import { findSharedMounts, visibleMounts } from '../sandbox/shared-mounts';
@@ -66,7 +66,9 @@ export async function resolveArrivalFiles(
   gpus?: GpuAllocation,
 ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
   const refusal =
-    whyUnconfined(agent, offered, source) ?? (await checkArrival(agent, tree)) ?? whyCannotConfine(offered);
+    whyUnconfined(agent, offered, source) ??
+    (await checkArrival(agent, tree)) ??
+    (await whyCannotConfine(offered));
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = await findMountsSharedWith(agent, tree, offered);
   if (shared !== 'everything' && offered !== null)
@@ -107,10 +109,11 @@ function whyUnconfined(
 }
 
 // The kernel may also have Landlock disabled. The shim then fails to start CRIU, and reports the cause.
-function whyCannotConfine(offered: HomeFiles__Output | null): Refusal | undefined {
-  return offered?.confined !== true || isKernelAtLeast(release(), MIN_CONFINEMENT_KERNEL)
+async function whyCannotConfine(offered: HomeFiles__Output | null): Promise<Refusal | undefined> {
+  const needed = offered?.confined === true ? await kernelNeededForTaint(release()) : undefined;
+  return needed === undefined
     ? undefined
-    : refuse('tainted-needs-landlock', { kernel: release(), needed: MIN_CONFINEMENT_KERNEL }).error;
+    : refuse('tainted-needs-landlock', { kernel: release(), needed }).error;
 }
 
 async function openFileSandbox(
