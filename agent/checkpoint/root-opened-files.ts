@@ -28,9 +28,5 @@ export async function verifyRootOpenedFiles(
 // have the same size.
 function isUnchanged(file: RootOpenedFile, current: FoundFile | undefined): boolean {
   if (current === undefined || !(isWritten(file.use) ? current.mayWrite : current.mayRead)) return false;
-  const attributes = ['inode', 'mode', 'uid', 'gid'] as const;
-  return (
-    attributes.every((attribute) => current[attribute] === file[attribute]) &&
-    (file.use !== 'read' || current.sizeBytes === file.sizeBytes)
-  );
+  return current.uniqueId === file.uniqueId && (file.use !== 'read' || current.sizeBytes === file.sizeBytes);
 }

@@ -17,6 +17,7 @@
 #include <linux/openat2.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -48,6 +49,29 @@ static bool is_plain_file(int fd) {
     struct stat file;
     return fstat(fd, &file) == 0 && (S_ISREG(file.st_mode) || S_ISDIR(file.st_mode)) &&
            is_on_storage_file_system(fd);
+}
+
+struct unique_id unique_id_of(int fd) {
+    struct unique_id id = {.owner = (uid_t)-1};
+    struct statx file;
+    union {
+        struct file_handle head;
+        char space[sizeof(struct file_handle) + MAX_HANDLE_SZ];
+    } handle = {.head.handle_bytes = MAX_HANDLE_SZ};
+    int mount;
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_BASIC_STATS | STATX_BTIME, &file) != 0)
+        return id;
+    id.owner = file.stx_uid;
+    char *at =
+        id.text + sprintf(id.text, "%llx.%x.%x.%x.", file.stx_ino, file.stx_uid, file.stx_gid, file.stx_mode);
+    if (name_to_handle_at(fd, "", &handle.head, &mount, AT_EMPTY_PATH) != 0) {
+        sprintf(at, ".%llx.%x", (unsigned long long)file.stx_btime.tv_sec, file.stx_btime.tv_nsec);
+        return id;
+    }
+    at += sprintf(at, "%x.", (unsigned)handle.head.handle_type);
+    for (unsigned i = 0; i < handle.head.handle_bytes; i++)
+        at += sprintf(at, "%02x", handle.head.f_handle[i]);
+    return id;
 }
 
 int resolve_as_root(int root, const char *path, bool *root_controlled) {
@@ -99,21 +123,24 @@ static int fetch_locked_file(const char *address, unsigned long lock_id, int fla
 int reopen_root_opened(const char *text, int *target_fd) {
     unsigned flags;
     long long offset;
-    unsigned long device, inode;
+    unsigned long device;
+    struct unique_id id;
     int used = 0;
     struct stat file_stat;
     bool root_controlled;
-    if (sscanf(text, "%d:%o:%lld:%lu:%lu:%n", target_fd, &flags, &offset, &device, &inode, &used) != 5 ||
+    if (sscanf(text, "%d:%o:%lld:%lu:%383[^:]:%n", target_fd, &flags, &offset, &device, id.text, &used) !=
+            5 ||
         used == 0) {
-        fail("root-opened=%s: expected <fd>:<flags>:<offset>:<device>:<inode>:<path>", text);
+        fail("root-opened=%s: expected <fd>:<flags>:<offset>:<device>:<unique ID>:<path>", text);
         return -1;
     }
     const char *path = text + used;
-    if (*path == '@') return fetch_locked_file(path + 1, inode, (int)flags, offset);
+    if (*path == '@') return fetch_locked_file(path + 1, strtoul(id.text, NULL, 10), (int)flags, offset);
     int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), fd = -1;
     int path_fd = root < 0 ? -1 : resolve_as_root(root, path, &root_controlled);
     if (path_fd < 0 || fstat(path_fd, &file_stat) != 0) fail("cannot open %s: %s", path, strerror(errno));
-    else if (!root_controlled || file_stat.st_dev != device || file_stat.st_ino != inode)
+    else if (!root_controlled || file_stat.st_dev != device ||
+             strcmp(unique_id_of(path_fd).text, id.text) != 0)
         fail("%s was replaced by a different file", path);
     else if ((fd = reopen_path_fd(path_fd, (int)flags, offset)) < 0)
         fail("cannot open %s: %s", path, strerror(errno));

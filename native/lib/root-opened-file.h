@@ -10,6 +10,22 @@
 enum { MAX_ROOT_OPENED = 256 }; /* per migrating program */
 
 /*
+ * Tells a file from every earlier and later file on its device, which an inode number does not: root's next
+ * file can get the number of a file that a user has just deleted.
+ */
+struct unique_id {
+    uid_t owner;
+    char text[384]; /* hexadecimal numbers and dots; empty if unknown */
+};
+
+/*
+ * Returns the inode number, owner, group and mode of an open file, with its file handle, which contains the
+ * inode's generation. Uses the birth time on a file system without handles. Sends no request to a file
+ * server.
+ */
+struct unique_id unique_id_of(int fd);
+
+/*
  * Resolves `path`, as reported by the kernel, below the directory `root` without following symbolic links.
  * Sets `root_controlled` if only root can replace each component of the path, and the path leads to a regular
  * file or a directory on a storage file system. Returns an O_PATH descriptor, or -1 with errno.
@@ -17,12 +33,12 @@ enum { MAX_ROOT_OPENED = 256 }; /* per migrating program */
 int resolve_as_root(int root, const char *path, bool *root_controlled);
 
 /*
- * Reopens the file described by "FD:FLAGS:OFFSET:DEVICE:INODE:PATH", where FLAGS is octal as in
+ * Reopens the file described by "FD:FLAGS:OFFSET:DEVICE:UNIQUE_ID:PATH", where FLAGS is octal as in
  * /proc/PID/fdinfo. Stores FD, the number that the program expects, in `target_fd`. Returns the new
  * descriptor, or -1 after fail(), which includes the case that PATH now names a different file.
  *
- * If PATH is "@ADDRESS", INODE is a lock ID. The function then fetches the open file that holds this lock
- * from the krg-homefs file server at that abstract socket address.
+ * If PATH is "@ADDRESS", UNIQUE_ID is a decimal lock ID. The function then fetches the open file that holds
+ * this lock from the krg-homefs file server at that abstract socket address.
  */
 int reopen_root_opened(const char *text, int *target_fd);
 

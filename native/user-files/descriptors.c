@@ -10,6 +10,7 @@
 #include "lib/homefs-path.h"
 #include "lib/linux-calls.h"
 #include "lib/process-handle.h"
+#include "lib/root-opened-file.h"
 #include "user-files/user-files.h"
 
 #include <dirent.h>
@@ -180,7 +181,13 @@ static bool is_same_file(int fd, const struct stat *file) {
            makedev(device.stx_dev_major, device.stx_dev_minor) == file->st_dev;
 }
 
-enum access_check { ACCESS_VERIFIED, ACCESS_UNVERIFIED, DESCRIPTOR_REPLACED };
+/* Returns the ID of the file behind the link `path`, or an empty ID unless that file is the user's own. */
+static struct unique_id identify_own_file(const struct process_handle *process, const char *path) {
+    const int fd = openat(process->directory, path, O_PATH | O_CLOEXEC);
+    const struct unique_id id = unique_id_of(fd);
+    if (fd >= 0) close(fd);
+    return id.owner == process->ref.uid ? id : (struct unique_id){0};
+}
 
 /*
  * Checks that the user really has the file with the access mode in `flags`. The mode and the file come from
@@ -191,19 +198,24 @@ enum access_check { ACCESS_VERIFIED, ACCESS_UNVERIFIED, DESCRIPTOR_REPLACED };
  *
  * Closing a copy flushes the file, so no copy is made of the user's own files, whose mode the user can change
  * anyway, or in a sandbox, where root reopens nothing.
+ *
+ * Stores the ID of a verified file in `verified`. Returns false if the descriptor has been replaced.
  */
-static enum access_check check_access(const struct process_handle *process, int number,
-                                      const struct stat *file, long flags) {
-    if (!(S_ISREG(file->st_mode) || S_ISDIR(file->st_mode)) || (flags & O_PATH) != 0)
-        return ACCESS_UNVERIFIED;
-    if (file->st_uid == process->ref.uid) return ACCESS_VERIFIED;
-    if (process->ref.uid == 0 || geteuid() != 0) return ACCESS_UNVERIFIED;
+static bool check_access(const struct process_handle *process, const char *path, int number,
+                         const struct stat *file, long flags, struct unique_id *verified) {
+    if (!(S_ISREG(file->st_mode) || S_ISDIR(file->st_mode)) || (flags & O_PATH) != 0) return true;
+    if (process->ref.uid == 0 || geteuid() != 0) return true;
+    if (file->st_uid == process->ref.uid) {
+        *verified = identify_own_file(process, path);
+        return true;
+    }
     int copy = copy_process_descriptor(process, number);
-    if (copy < 0) return errno == EBADF ? DESCRIPTOR_REPLACED : ACCESS_UNVERIFIED;
+    if (copy < 0) return errno != EBADF;
     bool is_same = syscall(SYS_kcmp, getpid(), process->ref.pid, KCMP_FILE, copy, number) == 0 &&
                    is_same_file(copy, file) && ((fcntl(copy, F_GETFL) ^ flags) & (O_ACCMODE | O_PATH)) == 0;
+    if (is_same) *verified = unique_id_of(copy);
     close(copy);
-    return is_same ? ACCESS_VERIFIED : DESCRIPTOR_REPLACED;
+    return is_same;
 }
 
 /*
@@ -344,16 +356,15 @@ static void print_descriptor(const struct process_handle *process, const char *n
      */
     if (S_ISREG(file_stat.st_mode) && !read_process_text(process, file, info, sizeof info)) return;
     long flags = read_fdinfo_number(info, "flags:", 8);
-    enum access_check access =
-        link[0] == '/' ? check_access(process, atoi(name), &file_stat, flags) : ACCESS_UNVERIFIED;
-    if (access == DESCRIPTOR_REPLACED) return;
+    struct unique_id verified = {0};
+    if (link[0] == '/' && !check_access(process, path, atoi(name), &file_stat, flags, &verified)) return;
     if (strcmp(link, INOTIFY_LINK) == 0) file_stat.st_size = count_unread_events(process, atoi(name));
     if (strcmp(link, TIMER_LINK) == 0) count_expirations(process, atoi(name));
     if (link[0] == '/' && error == 0) follow_rename(process, path, &file_stat, link);
     OpenDescriptor *open =
         CONTROL(open_descriptor, .error = error, .link = link, .pos = read_fdinfo_number(info, "pos:", 10),
                 .flags = flags, .mount_id = mount, .tty_index = read_fdinfo_number(info, "tty-index:", 10),
-                .size = file_stat.st_size, .is_access_verified = access == ACCESS_VERIFIED);
+                .size = file_stat.st_size, .verified_id = verified.text[0] == '\0' ? NULL : verified.text);
     uint64_t watched[MAX_WATCHED];
     open->watched = watched;
     /* If the process has replaced the descriptor meanwhile, `link` and `file_stat` describe different files.

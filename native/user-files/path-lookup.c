@@ -79,12 +79,13 @@ static void print_file(int path_fd, bool wants_head, bool is_root_controlled) {
              file_stat.stx_mtime.tv_nsec);
     snprintf(created, sizeof created, "%lld.%09u", (long long)file_stat.stx_btime.tv_sec,
              file_stat.stx_btime.tv_nsec);
+    struct unique_id id = unique_id_of(path_fd);
     FoundFile *file =
         CONTROL(found_file, .mount_id = file_stat.stx_mnt_id,
                 .dev = makedev(file_stat.stx_dev_major, file_stat.stx_dev_minor), .inode = file_stat.stx_ino,
                 .mode = file_stat.stx_mode, .uid = file_stat.stx_uid, .gid = file_stat.stx_gid,
                 .size_bytes = file_stat.stx_size, .changed = changed, .created = created, .path = path,
-                .has_is_deleted = true, .is_deleted = file_stat.stx_nlink == 0,
+                .unique_id = id.text, .has_is_deleted = true, .is_deleted = file_stat.stx_nlink == 0,
                 .is_executable = is_regular && has_access(path_fd, X_OK),
                 .may_read = is_root_controlled && has_access(path_fd, R_OK),
                 .may_write = is_root_controlled && has_access(path_fd, W_OK));

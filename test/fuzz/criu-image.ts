@@ -14,10 +14,7 @@ export const LOG = {
   use: 'read',
   access: ACCESS.read,
   dev: 1,
-  inode: 1,
-  mode: 0,
-  uid: 0,
-  gid: 0,
+  uniqueId: '1',
   sizeBytes: 0,
 };
 

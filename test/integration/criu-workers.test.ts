@@ -18,6 +18,7 @@ import { FRAME } from '../../agent/platform/native/frames';
 import type { NativeLink } from '../../agent/platform/native/native-link';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { readStat } from '../../agent/platform/linux/proc/proc';
+import { UserFiles } from '../../agent/platform/native/user-files';
 import { eventually, scratchDirectory } from '../helpers/migration';
 
 const nativeDirectory = join(__dirname, '../../native/build');
@@ -255,14 +256,15 @@ test('krg-shim leaves root as the owner of a root-opened file, whatever its desc
   const log = join(scratch.path, 'roots.log');
   writeFileSync(log, '', { mode: 0o600 });
   chmodSync(scratch.path, 0o755);
-  const { dev, ino } = statSync(log);
+  const files = new UserFiles(join(__dirname, '../../native/build'));
+  const [found] = await files.follow([log]).finally(() => files.close());
   const shim = await startShim(
     6,
     'hear > /dev/null; exit 1',
     {
       channels: Array.from({ length: 20 }, (_, id) => ({ id, kind: 'pipe', direction: 'in', fd: 200 + id })),
       // With 20 pipe channels open, a pipe occupies one of these descriptor numbers in the shim.
-      rootOpened: [30, 31].map((fd) => `${fd}:1:0:${dev}:${ino}:${log}`),
+      rootOpened: [30, 31].map((fd) => `${fd}:1:0:${found?.dev}:${found?.uniqueId}:${log}`),
     },
     { user: '1000:1000:0:', clocks: '0:0', limits: Array(16).fill(-1).join(','), images: scratch.path },
   );

@@ -14,9 +14,11 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { compareFiles, identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
 import type { FileUser } from '../../agent/platform/linux/proc/credentials';
+import { verifyRootOpenedFiles } from '../../agent/checkpoint/root-opened-files';
 import type { FileIdentity__Output } from '../../proto';
 import type { Refusal } from '../../proto/errors';
 import { listTreeFiles, type FileUse } from '../../agent/migration/preflight/tree-files';
@@ -152,6 +154,29 @@ test('has root open a file that the user cannot open, unless another user could 
   expect(await compareOnTarget('appended', '/f', {}, OTHER_USER)).toBe('for root: appended');
   chownSync(targetRoot, OTHER_USER.uid, OTHER_USER.gid);
   expect(await compareOnTarget('appended', '/f', {}, OTHER_USER)).toEqual(restrictedMessage);
+});
+
+test('has root open no later file with the same path, inode number, owner and mode', async () => {
+  const path = join(targetRoot, 'f');
+  const identify = async (): Promise<FileIdentity__Output> => {
+    rmSync(path, { force: true });
+    writeFileSync(path, 'text', { mode: 0o600 });
+    const wanted = [{ path, use: 'appended', procPath: path }] as const;
+    return (
+      await identifyFiles(files, (names) => files.follow(names), 'self', wanted)
+    )[0] as FileIdentity__Output;
+  };
+  const first = await identify();
+  const { rootOpened } = await compareFiles(files, 'self', OTHER_USER, [first]);
+  expect(await verifyRootOpenedFiles(files, rootOpened)).toMatchObject({ value: [{ path }] });
+  await pause(20); // a file system without handles has only the birth time, in clock ticks
+  const { inode } = await identify();
+  const migration = await compareFiles(files, 'self', OTHER_USER, [{ ...first, inode }]);
+  const restart = await verifyRootOpenedFiles(
+    files,
+    rootOpened.map((file) => ({ ...file, inode })),
+  );
+  expect([migration.reason?.code, restart.ok]).toEqual(['file-differs', false]);
 });
 
 test('refuses an execute-only file for a migration, but accepts the file for a remote exec', async () => {

@@ -206,6 +206,19 @@ describe('the listing that justifies a root-opened file', () => {
     await expectNothing(ref);
   });
 
+  // The numbers are changed in the listing, because no file system guarantees the reuse of an inode number.
+  test("credits no later file that has the inode number of the user's deleted file", async () => {
+    const ref = await asAttacker(`import os, tempfile
+own = tempfile.NamedTemporaryFile(dir='/tmp'); os.dup2(own.fileno(), 9); print(flush=True); input()
+own.close(); os.dup2(os.open('/etc/passwd', os.O_RDONLY), 9); print(flush=True); input()`);
+    const [own] = (await listFds(ref)).filter(({ fd }) => fd.fd === 9) as [ProcessFd];
+    const ownAccess = await accessTo(own.fd.link, ref, listTreeFiles([own], [], []));
+    await resume();
+    const { dev, ino: inode } = statSync('/etc/passwd');
+    const reused = { pid, fd: { ...own.fd, link: '/etc/passwd', dev, inode } };
+    expect([ownAccess, await accessTo('/etc/passwd', ref, listTreeFiles([reused], [], []))]).toEqual([3, 0]);
+  });
+
   test('credits no file with the read access of a mapping that was at the same address', async () => {
     const ref = await asAttacker(`import ctypes, os
 for name in '/etc/passwd', '/etc/group':

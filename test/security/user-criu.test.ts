@@ -603,7 +603,8 @@ test('lets root open a file with no more access than the process had, whatever t
       flags: realFlags,
       dev: 1,
       inode: 2,
-      isAccessVerified: true,
+      uniqueId: '2',
+      verifiedId: '2',
     };
     const [file] = listTreeFiles([{ pid: 1, fd }] as never, [], []);
     const entry = Writer.create().uint32(16).uint32(forgedFlags).uint32(50).string(fd.link).finish();

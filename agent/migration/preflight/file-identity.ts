@@ -80,6 +80,7 @@ export async function identifyFiles(
     uid: stat.uid,
     gid: stat.gid,
     inode: inodeOf(stat, mountView),
+    uniqueId: stat.uniqueId ?? '',
     fileSystem: fileSystemOf(stat, mountView),
     contentId: content.get(procPath) ?? '',
   }));
@@ -123,17 +124,14 @@ export async function compareFiles(
     const { file, stat, isRestricted } = entry;
     const reason = mismatchReason(entry, mountView, user);
     if (reason !== undefined || stat === undefined) return { reason, rootOpened: [] };
-    const { dev, inode, mode, uid, gid, sizeBytes } = stat;
+    const { dev, uniqueId = '', sizeBytes } = stat;
     if (isRestricted)
       rootOpened.push({
         path: file.path,
         use: file.use,
         access: file.access,
         dev,
-        inode,
-        mode,
-        uid,
-        gid,
+        uniqueId,
         sizeBytes,
       });
     else if (isRegular(stat.mode) && !isSame(file, stat, mountView))
@@ -248,7 +246,10 @@ function restrictedFileReason(
   // would open the file for reading.
   const isOpened = file.use !== 'executed' && file.use !== 'shared';
   if (!isOpened || !(isWritten(file.use) ? stat.mayWrite : stat.mayRead)) return restrictedFileRefusal(file);
-  const isSameFile = fileSystemOf(stat, mountView) === file.fileSystem && stat.inode === file.inode;
+  const isSameFile =
+    fileSystemOf(stat, mountView) === file.fileSystem &&
+    stat.inode === file.inode &&
+    stat.uniqueId === file.uniqueId;
   if (isSameFile) return undefined;
   if (file.use !== 'cwd') return differentFileRefusal(file);
   // A user without any permission on the directory can only have it as the working directory, which is

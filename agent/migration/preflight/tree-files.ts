@@ -5,6 +5,7 @@ import { constants } from 'node:fs';
 import { deletedFileReason } from '../../platform/criu/criu';
 import { ACCESS, accessOf } from '../../platform/criu/image-root-opened';
 import type { ProcessFd } from '../../platform/native/channel';
+import type { FoundFile } from '../../platform/native/user-files';
 import { deviceToDecimal, type ProcFd, type ProcMap } from '../../platform/linux/proc/proc';
 import { directionOf, isRegular } from './plan-descriptors';
 import type { Refusal } from '../../../proto/errors';
@@ -28,7 +29,7 @@ export interface TreeFile {
   readonly procPath: string;
   readonly inode?: number;
   /** The descriptors that had this path in the listing. */
-  readonly descriptors?: readonly Pick<ProcFd, 'dev' | 'inode' | 'flags' | 'isAccessVerified'>[];
+  readonly descriptors?: readonly Pick<ProcFd, 'dev' | 'flags' | 'verifiedId'>[];
   /** The mapping that `procPath` named in the listing. */
   readonly mapping?: Pick<ProcMap, 'dev' | 'inode'>;
 }
@@ -43,16 +44,13 @@ export interface TreeFile {
  */
 export function provenAccess(
   { use, descriptors = [], mapping }: TreeFile,
-  found: Pick<ProcFd, 'dev' | 'inode'>,
+  found: Pick<FoundFile, 'dev' | 'inode' | 'uniqueId'>,
   mountDevice?: string,
 ): number {
   const isMapped =
     use === 'mapped' && mapping?.inode === found.inode && deviceToDecimal(mapping.dev) === mountDevice;
   return descriptors
-    .filter(
-      ({ dev, inode, isAccessVerified }) =>
-        isAccessVerified === true && dev === found.dev && inode === found.inode,
-    )
+    .filter(({ dev, verifiedId }) => verifiedId && dev === found.dev && verifiedId === found.uniqueId)
     .reduce((mask, { flags }) => mask | accessOf(flags), isMapped ? ACCESS.read : 0);
 }
 

@@ -195,8 +195,18 @@ export function confirmedRootOpened<File extends Pick<RootOpenedFile, 'path'>>(
   return rootOpened.filter(({ path }) => paths.has(path));
 }
 
-function keyOf({ path, use, access, mode, uid, gid, inode, fileSystem }: FileIdentity__Output): string {
-  return [path, use, access, mode, uid, gid, inode, fileSystem].join('\0');
+function keyOf({
+  path,
+  use,
+  access,
+  mode,
+  uid,
+  gid,
+  inode,
+  uniqueId,
+  fileSystem,
+}: FileIdentity__Output): string {
+  return [path, use, access, mode, uid, gid, inode, uniqueId, fileSystem].join('\0');
 }
 
 function ownerChangeReason(

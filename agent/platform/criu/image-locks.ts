@@ -79,7 +79,8 @@ export function inheritLockedFiles(
 ): InheritedFile[] {
   const files = new Map(locks.map((lock) => [fileIdOf(directory, lock), lock.ownerId]));
   return [...files].flatMap(
-    ([id, number]) => redirectOpenFile(directory, id, { dev: 0, inode: number, path: `@${address}` }) ?? [],
+    ([id, number]) =>
+      redirectOpenFile(directory, id, { dev: 0, uniqueId: String(number), path: `@${address}` }) ?? [],
   );
 }
 

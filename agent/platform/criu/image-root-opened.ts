@@ -42,10 +42,9 @@ export function accessOf(flags: number): number {
  * A file that a process has open although its user may not open the file, such as a log. Root originally
  * opened the file for the process, and must do so again at restore.
  */
-export interface RootOpenedFile extends Pick<
-  FoundFile,
-  'dev' | 'inode' | 'mode' | 'uid' | 'gid' | 'sizeBytes'
-> {
+export interface RootOpenedFile extends Pick<FoundFile, 'dev' | 'sizeBytes'> {
+  /** Covers the inode, its generation, the owner and the mode. */
+  readonly uniqueId: string;
   readonly path: string;
   /** How the process uses the file: a `FileUse` value from agent/migration/preflight/. */
   readonly use: string;
@@ -72,7 +71,7 @@ export interface InheritedFile extends RootOpenedFile {
 export function redirectOpenFile(
   directory: string,
   id: number,
-  from: Pick<InheritedFile, 'dev' | 'inode' | 'path'>,
+  from: Pick<InheritedFile, 'dev' | 'uniqueId' | 'path'>,
 ): InheritedFile | undefined {
   const key = `krg-handed-${id}`;
   let inherited: InheritedFile | undefined;
@@ -84,9 +83,6 @@ export function redirectOpenFile(
         const placeholders = {
           use: 'read',
           access: 0,
-          mode: 0,
-          uid: 0,
-          gid: 0,
           sizeBytes: 0,
           isWorkingDirectory: false,
         };
@@ -182,8 +178,8 @@ export function describeRootOpened(files: readonly InheritedFile[]): {
   const directory = files.findIndex(({ isWorkingDirectory }) => isWorkingDirectory);
   return {
     rootOpened: files.map(
-      ({ flags, offset, dev, inode, path }, index) =>
-        `${FIRST_DESCRIPTOR + index}:${flags.toString(8)}:${offset}:${dev}:${inode}:${path}`,
+      ({ flags, offset, dev, uniqueId, path }, index) =>
+        `${FIRST_DESCRIPTOR + index}:${flags.toString(8)}:${offset}:${dev}:${uniqueId}:${path}`,
     ),
     directoryFd: directory < 0 ? undefined : FIRST_DESCRIPTOR + directory,
   };

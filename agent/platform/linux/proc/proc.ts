@@ -99,8 +99,8 @@ export interface ProcFd {
   readonly dev: number;
   readonly mode: number;
   readonly flags: number;
-  /** True if the user is known to have exactly this file with the access mode in `flags`. */
-  readonly isAccessVerified?: boolean;
+  /** The `uniqueId` of the file that the user is known to have with the access mode in `flags`. */
+  readonly verifiedId?: string | undefined;
   /**
    * The file offset. For a TCP connection, the cost of relaying its traffic through the home node: the bytes
    * transferred, plus a penalty for each small segment (native/user-files/inet-sockets.c).

@@ -12,7 +12,6 @@ import { bytesIn, entriesOf, imageOf } from '../../../../../agent/platform/criu/
 
 const HEADER = Buffer.alloc(8);
 const EMPTY = Buffer.alloc(0);
-const ROOT_OWNED = { uid: 0, gid: 0, mode: 0, sizeBytes: 0 };
 const [APPENDED, WORKING_DIRECTORY] = [0o102001, 0];
 
 /** Builds an entry of files.img for a regular file. */
@@ -43,8 +42,8 @@ test('passes each file with its original flags and offset, but not a deleted fil
     fileEntry(5, 0o300000, 0, '/root'),
   ]);
   const rootOpened = [
-    { path: '/root/log', use: 'appended', access: ACCESS.write, dev: 8, inode: 11, ...ROOT_OWNED },
-    { path: '/root', use: 'cwd', access: 0, dev: 8, inode: 12, ...ROOT_OWNED },
+    { path: '/root/log', use: 'appended', access: ACCESS.write, dev: 8, uniqueId: '11', sizeBytes: 0 },
+    { path: '/root', use: 'cwd', access: 0, dev: 8, uniqueId: '12', sizeBytes: 0 },
   ];
   const passedFiles: InheritedFile[] = [];
   const changed = withInheritedFiles(image, rootOpened, new Set([2]), passedFiles);
