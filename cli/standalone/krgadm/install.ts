@@ -155,7 +155,8 @@ async function findKeyToKeep(
 function removeExcept(path: string, kept: string | undefined): void {
   if (kept?.startsWith(`${path}/`) === true)
     for (const name of readdirSync(path)) removeExcept(join(path, name), kept);
-  else if (path !== kept) rmSync(path, { recursive: true, force: true });
+  // Users own some subdirectories. Unlike rm(1), `rmSync` follows a link that replaces one during the walk.
+  else if (path !== kept) execFileSync('rm', ['-rf', '--one-file-system', '--', path], { stdio: 'pipe' });
 }
 
 function keptKeySummary(key: string): string {

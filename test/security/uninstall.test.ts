@@ -1,0 +1,34 @@
+// Tests that root's `krgadm uninstall` deletes nothing outside a directory whose entries a user replaces meanwhile.
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { scratchDirectory } from '../helpers/scratch';
+
+// Exchanges a large directory with a link to the victim as soon as the removal of its entries begins.
+const ATTACK = `import ctypes, os, sys
+IN_DELETE, AT_FDCWD, RENAME_EXCHANGE = 0x200, -100, 2
+libc = ctypes.CDLL(None); os.mkdir('directory'); os.symlink(sys.argv[1], 'link')
+for name in [*range(3000), 'secret']: os.mknod(f'directory/{name}')
+events = libc.inotify_init(); libc.inotify_add_watch(events, b'directory', IN_DELETE); print(flush=True)
+os.read(events, 999); libc.renameat2(AT_FDCWD, b'directory', AT_FDCWD, b'link', RENAME_EXCHANGE)`;
+
+test("follows no link that replaces a directory among a user's deleted files", async () => {
+  const scratch = scratchDirectory();
+  const inRoot = (path: string): string => join(scratch.path, path);
+  try {
+    for (const path of ['victim/secret', 'var/lib/krg', 'var/lib/krg-deleted/1000'])
+      mkdirSync(inRoot(path), { recursive: true });
+    writeFileSync(inRoot('var/lib/krg/installed.json'), '{"files":[],"folders":[]}');
+    const attacker = spawn('python3', ['-c', ATTACK, inRoot('victim')], {
+      cwd: inRoot('var/lib/krg-deleted/1000'),
+      timeout: 30_000,
+    });
+    await once(attacker.stdout, 'data');
+    spawnSync(join(__dirname, '../../bin/krgadm'), ['uninstall', '--root', scratch.path]);
+    expect(await once(attacker, 'exit')).toEqual([0, null]);
+    expect(existsSync(inRoot('victim/secret'))).toBe(true);
+  } finally {
+    scratch.remove();
+  }
+});
