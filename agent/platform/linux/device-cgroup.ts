@@ -6,7 +6,6 @@ import { readFileSync } from 'node:fs';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findV1Mount } from './idle-priority';
-import { attempt } from './proc/proc';
 import { readMountTable } from './proc/read-text';
 
 const RESULT_TTL_MS = 5000;
@@ -17,9 +16,10 @@ const recentResults = new Map<string, Promise<boolean>>();
  * Returns whether a process's v1 cgroup denies devices that the agent's cgroup permits. The result may be a few
  * seconds old. Rejects if the cgroup cannot be examined.
  */
-export function hasDeviceRestrictions(outerPid: number): Promise<boolean> {
-  const [path, agentPath] = [readDevicesPath(outerPid), readDevicesPath(process.pid)];
-  if (path === undefined || agentPath === undefined || path === agentPath) return Promise.resolve(false);
+export async function hasDeviceRestrictions(outerPid: number): Promise<boolean> {
+  const agentPath = readDevicesPath(process.pid);
+  const path = agentPath && readDevicesPath(outerPid);
+  if (path === undefined || agentPath === undefined || path === agentPath) return false;
   const recent = recentResults.get(path);
   if (recent !== undefined) return recent;
   const result = isStricter(path, agentPath);
@@ -28,9 +28,19 @@ export function hasDeviceRestrictions(outerPid: number): Promise<boolean> {
   return result;
 }
 
+// Throws unless the file is readable or the process has exited. A very long cgroup path makes the read fail.
 function readDevicesPath(pid: number): string | undefined {
-  const text = attempt(() => readFileSync(`/proc/${pid}/cgroup`, 'utf8')) ?? '';
-  return /^\d+:(?:[^:\n]*,)?devices(?:,[^:\n]*)?:(.*)$/m.exec(text)?.[1];
+  try {
+    return devicesPathIn(readFileSync(`/proc/${pid}/cgroup`, 'utf8'));
+  } catch (error) {
+    if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    throw error;
+  }
+}
+
+/** Returns the v1 cgroup of `devices` in the text of /proc/PID/cgroup. A name can contain any line separator but "\n". */
+export function devicesPathIn(text: string): string | undefined {
+  return /(?:^|\n)\d+:(?:[^:\n]*,)?devices(?:,[^:\n]*)?:([^\n]*)/.exec(text)?.[1];
 }
 
 async function isStricter(path: string, agentPath: string): Promise<boolean> {
