@@ -467,7 +467,7 @@ static bool can_delay_ack(const struct flow *flow) {
     const struct sender *sender = &flow->channel.sender;
     const struct receiver *receiver = &flow->channel.receiver;
     bool has_data = sender->linked && !sender->reader_closed && sendable_bytes(flow) > 0;
-    return !has_data && !receiver->ack_due && receiver->unacknowledged < ACK_BYTES;
+    return !has_data && !receiver->ack_due && receiver->unacknowledged < MAX_DATA_BYTES;
 }
 
 int send_delayed_acks(void) {

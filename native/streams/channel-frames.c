@@ -18,7 +18,7 @@
 
 enum { HELLO_VERSION = 1, HELLO_ENTRY_BYTES = 11, HELLO_EOF_SEEN = 1 };
 
-enum { DATA_MAX_BYTES = 65536 };
+enum { LINES_MAX_BYTES = 65536 };
 static const size_t SEND_QUEUE_LIMIT_BYTES = 131072;
 
 struct channel *find_channel(struct streams *streams, unsigned id) {
@@ -244,7 +244,7 @@ static void send_data(struct channel *channel, struct connection *connection) {
 
 /* Sends whole lines for a pipe that other processes also write to. Returns whether anything was sent. */
 static bool send_lines(struct channel *channel, struct connection *connection) {
-    static unsigned char lines[DATA_MAX_BYTES];
+    static unsigned char lines[LINES_MAX_BYTES];
     unsigned char head[10];
     size_t size = copy_next_lines(channel, lines, sizeof lines);
     if (size == 0) return false;
@@ -254,11 +254,23 @@ static bool send_lines(struct channel *channel, struct connection *connection) {
     return true;
 }
 
+/*
+ * Returns whether to wait for more data instead of sending a partial frame, as in Nagle's algorithm (RFC
+ * 896). The agents spend more CPU time per frame than per byte. Only a stream with a full frame's worth of
+ * unacknowledged data waits, so the reader never runs dry without causing the ACK that ends the wait.
+ */
+static bool awaits_full_frame(const struct channel *channel) {
+    const struct sender *sender = &channel->sender;
+    return channel->kind != KIND_TTY && !sender->eof && sender->sent - sender->base >= DATA_MAX_BYTES &&
+           sendable_end(sender) < sender->sent + DATA_MAX_BYTES;
+}
+
 /* Sends the channel's next DATA or EOF frame. Returns whether anything was sent. */
 static bool send_channel(struct channel *channel, struct connection *connection) {
     struct sender *sender = &channel->sender;
     if (!sender->exists || sender->reader_closed || !sender->linked) return false;
     if (sender->sent < sendable_end(sender) && keeps_lines(channel)) return send_lines(channel, connection);
+    if (awaits_full_frame(channel)) return false;
     if (sender->sent < sendable_end(sender) || sender->marks.count > 0) {
         send_data(channel, connection);
         return true;

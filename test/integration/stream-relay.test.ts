@@ -40,6 +40,23 @@ test('the deputy repeats an EOF that the previous shim has confirmed but the nex
   await expect(deputy.relink(2, false, FRAME.eof)).resolves.toBeUndefined();
 });
 
+test('the deputy sends the rest of a burst without further input, once the first frames are acknowledged', async () => {
+  const burstBytes = 300_000;
+  const deputy = await LoneDeputy.start(sockets, 'in', ['pipe', 'ignore', 'ignore']);
+  started.push(deputy);
+  let receivedBytes = 0;
+  const complete = deputy.link.until(({ type, payload }) => {
+    if (type !== FRAME.data) return false;
+    receivedBytes += payload.length - atOffset(0).length;
+    deputy.link.send(FRAME.ack, atOffset(receivedBytes));
+    return receivedBytes >= burstBytes;
+  }, REPLY_TIMEOUT_MS);
+  deputy.child.stdin?.write(Buffer.alloc(burstBytes));
+  await deputy.relink(0, false, FRAME.hello);
+  await complete;
+  expect(receivedBytes).toBe(burstBytes);
+});
+
 test('the shim hands over all input that the deputy has discarded, even if the pipe holds less', async () => {
   const discardedBytes = 300_000;
   const shim = await LoneShim.start(sockets);
