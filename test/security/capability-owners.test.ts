@@ -1,9 +1,12 @@
 // Security test for the capabilities that a command inherits through sudo. A user who could have root's command
 // migrated or checkpointed would make root's CRIU reopen descriptors that the user has chosen.
-import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { setTimeout as pause } from 'node:timers/promises';
+import { FRAME } from '../../agent/platform/native/frames';
+import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
 import { refusalText } from '../helpers/refusal-matchers';
+import { RUN_HERE_HEX, runFrame } from '../helpers/run-options';
 import { sharedLab } from '../helpers/shared-lab';
 
 let lab: Lab;
@@ -51,6 +54,26 @@ test("lets no user give capabilities to a process with root's real UID, although
     const [pid = ''] = await program.waitForOutput(/^\d+$/m);
     const change = [...setprivFor(ATTACKER), 'krgcapset', '--pid', pid, '-e', '+CAN_MIGRATE'];
     expect((await lab.exec('n1', change, { cwd: '/' })).stderr).toMatch(refusalText('process-not-permitted'));
+  } finally {
+    program.stdin.end();
+    await program.result();
+  }
+});
+
+test("makes the caller the owner of a record, although the process table has cached root's UID", async () => {
+  const script = `import os; print(os.getpid()); input(); os.setuid(${ATTACKER}); print("user"); input()`;
+  const program = lab.spawn('n1', ['python3', '-uc', script], { cwd: '/' });
+  try {
+    const [pid = ''] = await program.waitForOutput(/^\d+$/m);
+    await lab.output('n1', ['krgcapset', '--pid', pid, '--show']);
+    await pause(5100); // the table rereads the UID of a new process for RECHECK_PERIOD_MS
+    program.stdin.write('\n');
+    await program.waitForOutput(/^user$/m);
+    const request = runFrame({ pid: Number(pid) }, FRAME.runLate).toString('hex');
+    const send = `import socket; s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/run.sock")
+s.sendall(bytes.fromhex("${request}")); print(s.recv(999).hex(), end="")`;
+    expect((await asUser(lab, 'n1', `python3 -c '${send}'`)).stdout).toBe(RUN_HERE_HEX);
+    expect(await lab.output('n1', ['cat', `/proc/${pid}/cgroup`])).toContain(`.u${ATTACKER}@${pid}.`);
   } finally {
     program.stdin.end();
     await program.result();

@@ -123,7 +123,7 @@ export class ProcessRequests extends ClusterRequests {
     const parsed = this.capabilities.parseChanges(changes, record.taint);
     if (!parsed.ok) return { refusal: toRefusalMessage(parsed.error) };
     const choiceBefore = untrustedChoiceOf([this.capabilities.sets(deputy)]);
-    const sets = this.capabilities.change(deputy, changes);
+    const sets = this.capabilities.change(deputy, actor?.uid ?? 0, changes);
     if (!sets.ok) return { refusal: toRefusalMessage(sets.error) };
     const choiceAfter = untrustedChoiceOf([sets.value]);
     const choice = choiceAfter === choiceBefore ? record.taint.choice : choiceAfter;
@@ -223,7 +223,7 @@ export class ProcessRequests extends ClusterRequests {
   }
 
   private applyChanges(process: NodeProcess, request: CapabilityRequest__Output): CapabilityReply {
-    const result = this.capabilities.change(process, request.changes);
+    const result = this.capabilities.change(process, request.actor?.uid ?? 0, request.changes);
     if (!result.ok) return { refusal: toRefusalMessage(result.error) };
     return {
       sets: result.value,
@@ -255,7 +255,7 @@ export class ProcessRequests extends ClusterRequests {
   ): Promise<Refusal | undefined> {
     if (changes.length === 0) return undefined;
     const denied = await checkSignalPermission(this.agent, actor, [{ pid, outerPid: process.outerPid }]);
-    // The new record names the table's UID as its owner, and sudo switches its real UID back and forth.
+    // A user may signal some of root's processes, and must not change their lock or node sets.
     return (
       denied ??
       (process.uid === 0 && actor?.uid !== 0 ? refusal('process-not-permitted', { pid }) : undefined)

@@ -124,7 +124,7 @@ export class LongRunningJobDetector {
     if ((await this.treeInspector.quickCheck(process, index)).reason !== undefined) return;
     // The cached verdict may date from before the process became another user.
     if (!this.capabilities.migrationRule(process).mayMigrate) return;
-    if (this.capabilities.change(process, GRANT_SURVIVE).ok)
+    if (this.capabilities.change(process, SYSTEM_ACTOR.uid, GRANT_SURVIVE).ok)
       this.journalPromotion(pid, stat.comm, stat.cpuTicks * TICK_MS);
   }
 

@@ -606,11 +606,12 @@ export class TreeInspector {
     const args = knownArgs ?? (await this.agent.files.procMemory.arguments(facts.processes));
     const migratesAutomatically = this.migratesAutomatically(root);
     const capabilityNameOf = this.capabilityNamesFor(root.pid, facts);
+    const uid = facts.user === 'root' ? root.uid : facts.user.uid; // a cached UID of 0 would mean no owner
     const effectiveCapabilityName = (process: NodeProcess): string => {
       const name = capabilityNameOf(process);
       // Add CAN_MIGRATE, because other nodes see only the capability cgroup's name and not this node's
       // policy.
-      return migratesAutomatically ? withMigration(name, root.pid, homeUidOf(config, root.uid)) : name;
+      return migratesAutomatically ? withMigration(name, root.pid, homeUidOf(config, uid)) : name;
     };
     return facts.processes.map((process, index) => ({
       pid: process.pid,

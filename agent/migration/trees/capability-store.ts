@@ -161,14 +161,18 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return this.autoMigration.evaluate(process);
   }
 
-  /** Applies the changes of one command line atomically. */
-  change(process: NodeProcess, changes: CapabilityRequest__Output['changes']): Result<CapabilitySets> {
+  /** Applies the changes of one command line atomically, for the authorized user `callerUid`. */
+  change(
+    process: NodeProcess,
+    callerUid: number,
+    changes: CapabilityRequest__Output['changes'],
+  ): Result<CapabilitySets> {
     if (changes.length === 0) return ok(this.sets(process));
     const parsed = this.parseChanges(changes, this.flagsOf(process));
     if (!parsed.ok) return parsed;
     const sets = applyChanges(this.sets(process), parsed.value.sets);
     if (sets.ok && this.isMigrating(process)) return refuse('migration-in-progress', { pid: process.pid });
-    if (sets.ok) this.assign(process, sets.value, parsed.value);
+    if (sets.ok) this.assign(process, callerUid, sets.value, parsed.value);
     return sets;
   }
 
@@ -195,8 +199,16 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   /**
    * Moves a process into a new cgroup that encodes `sets` and `flags`. Omitted flags keep their values.
    * Future children inherit the record by starting in that cgroup.
+   *
+   * A caller other than root becomes the record's owner. The table may have cached UID 0 for a user's sudo, and
+   * a record with that UID would count for every user.
    */
-  private assign(process: NodeProcess, sets: CapabilitySets, flags: Partial<RecordFlags>): void {
+  private assign(
+    process: NodeProcess,
+    callerUid: number,
+    sets: CapabilitySets,
+    flags: Partial<RecordFlags>,
+  ): void {
     const { locked, filtered, nodes } = { ...this.flagsOf(process), ...flags };
     const name = encodeSets(
       process.pid,
@@ -205,7 +217,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
       ++this.serial,
       filtered,
       nodes,
-      this.homeUidOf(process.uid),
+      this.homeUidOf(callerUid === 0 ? process.uid : callerUid),
     );
     this.cgroups.assignRecord(name, { outerPid: process.outerPid, startTicks: process.stat.startTicks });
     this.emit('changed', process);
@@ -219,6 +231,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
    */
   adopt(
     tree: readonly NodeProcess[],
+    callerUid: number,
     flags: RecordFlags,
     extraCapabilities: readonly CapabilityName[] = [],
   ): boolean {
@@ -227,7 +240,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     const cgroupOf = ({ outerPid }: NodeProcess): string | undefined => this.cgroups.pathOf(outerPid);
     const before = cgroupOf(root);
     const heirs = descendants.filter((process) => cgroupOf(process) === before);
-    this.makeMigratable(root, flags, extraCapabilities);
+    this.makeMigratable(root, callerUid, flags, extraCapabilities);
     const record = cgroupOf(root);
     if (record !== undefined)
       for (const { outerPid, stat } of heirs)
@@ -248,6 +261,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
    */
   makeMigratable(
     process: NodeProcess,
+    callerUid: number,
     { locked, filtered, nodes }: RecordFlags,
     extraCapabilities: readonly CapabilityName[] = [],
   ): Result<CapabilitySets> {
@@ -258,7 +272,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     );
     const sets = applyChanges(this.sets(process), changes);
     if (sets.ok)
-      this.assign(process, sets.value, {
+      this.assign(process, callerUid, sets.value, {
         locked,
         filtered: filtered || this.flagsOf(process).filtered,
         nodes,

@@ -287,7 +287,12 @@ export class RunServer {
     // Skip descendants that belong to another user, such as those started through sudo.
     const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller));
     const nodes = this.capabilities.nodeSets(process);
-    const isAdopted = this.capabilities.adopt(callerProcesses, { locked, filtered, nodes }, capabilities);
+    const isAdopted = this.capabilities.adopt(
+      callerProcesses,
+      caller.uid,
+      { locked, filtered, nodes },
+      capabilities,
+    );
     return isAdopted ? RUN_HERE : Buffer.alloc(0);
   }
 
@@ -495,14 +500,14 @@ export class RunServer {
 
   // A process that was redirected into krgrun by `DISTANT_FORK` keeps its existing capabilities.
   private grantCapabilities(
-    { placement, filtered, capabilities }: CallerRunRequest,
+    { placement, filtered, capabilities, caller }: CallerRunRequest,
     process: NodeProcess,
     locked: boolean,
     nodes: NodeSets,
   ): Result<unknown> {
     return placement === 'distant'
       ? ok(undefined)
-      : this.capabilities.makeMigratable(process, { locked, filtered, nodes }, capabilities);
+      : this.capabilities.makeMigratable(process, caller.uid, { locked, filtered, nodes }, capabilities);
   }
 
   private async resolvePlacement(
