@@ -173,7 +173,7 @@ export class CheckpointWriter {
    * @returns the reason why the tree cannot be checkpointed, or undefined
    */
   async findObstacle(
-    { pid, generation, actor, token }: CheckpointRequest__Output,
+    { pid, generation, actor, token, isUserJob }: CheckpointRequest__Output,
     root: NodeProcess,
   ): Promise<Refusal | undefined> {
     const {
@@ -200,7 +200,9 @@ export class CheckpointWriter {
     };
     const facts = await repeatRacedScan(scan, ({ reason }) => reason);
     if (facts.reason === undefined) assertTreeOwner(actor, pid, facts.user);
+    const isElevated = isUserJob === true && facts.user === 'root';
     const obstacle =
+      (isElevated ? refusal('elevated-program', { pid }) : undefined) ??
       this.whyBoundToSandbox(root, token !== '') ??
       (await servedLockReason(agent, root)) ??
       (await tracedThreadReason(facts, agent.table));

@@ -19,6 +19,7 @@ import { reopenedPaths } from '../platform/criu/images';
 import { readDiskCapacity, type DiskCapacity } from './disk-capacity';
 import { allocateCheckpointPaths, userCheckpointBytes, removeUnfinished } from './store';
 import { checkSignalPermission } from '../platform/native/may-signal';
+import { hasPid, type StartedProcess } from '../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../platform/linux/process-table';
 import { treeProcessesAtHome } from '../migration/trees/processes-at-home';
 import { toRefusalMessage } from '../cluster/rpc/peer-client';
@@ -62,8 +63,13 @@ export function defaultCheckpointDirectory({ config }: Pick<AgentContext, 'confi
   return join(config.paths.lib, 'checkpoints');
 }
 
+interface PinnedRequest extends CheckpointRequest__Output {
+  /** For a periodic checkpoint: the job's root process or its deputy. Known only on the home node. */
+  readonly jobProcess?: StartedProcess;
+}
+
 /** A request to the home node, which adds the tokens for receiving images from another node. */
-type HomeCheckpointRequest = Omit<CheckpointRequest__Output, 'token' | 'previousToken'>;
+type HomeCheckpointRequest = Omit<PinnedRequest, 'token' | 'previousToken'>;
 
 export class Checkpoints {
   private readonly writer: CheckpointWriter;
@@ -156,6 +162,8 @@ export class Checkpoints {
     capacity: DiskCapacity | undefined,
   ): Promise<CheckpointReply> {
     const { config, peers } = this.agent;
+    if (hasJobEnded(request))
+      return { refusal: toRefusalMessage(refusal('process-exited', { pid: request.pid })) };
     const nodeRequest = { ...request, token: '', previousToken: '' };
     // The default directory, and any other below `paths.lib`, is on the home node's own disk, so the images
     // must be sent there. Other directories are written by the node where the tree runs, except for a tainted
@@ -209,16 +217,14 @@ export class Checkpoints {
    * Checkpoints a tree that runs on this node, to a directory or, if `request.token` is set, to the home
    * node. After any failure the tree keeps running and nothing is left on disk.
    */
-  async checkpointLocal(
-    request: CheckpointRequest__Output,
-    capacity?: DiskCapacity,
-  ): Promise<CheckpointReply> {
+  async checkpointLocal(request: PinnedRequest, capacity?: DiskCapacity): Promise<CheckpointReply> {
     const { agent } = this;
     const { pid } = request;
     try {
       agent.table.refreshChanged();
       const root = agent.table.byPid(pid);
-      if (root === undefined) return { refusal: toRefusalMessage(refusal('process-exited', { pid })) };
+      if (root === undefined || hasJobEnded(request))
+        return { refusal: toRefusalMessage(refusal('process-exited', { pid })) };
       const obstacle = await this.writer.findObstacle(request, root);
       if (obstacle !== undefined) return { refusal: toRefusalMessage(obstacle) };
       await agent.failpoints.trigger('checkpoint-admitted');
@@ -352,6 +358,11 @@ export class Checkpoints {
       uid === undefined ? undefined : { usedBytes: await userCheckpointBytes(base, uid), percent },
     );
   }
+}
+
+// Call after choosing the remote tree or the local root. Another user's process can take an ended job's PID.
+function hasJobEnded({ jobProcess }: HomeCheckpointRequest): boolean {
+  return jobProcess !== undefined && !hasPid(jobProcess);
 }
 
 function formatNoPrecopyReason(reason = ''): string {

@@ -54,6 +54,7 @@ export async function checkpointJob(
   await store.write({ ...record, comm });
   const scanned = isRemote ? null : await findAppendedFiles(agent, tree);
   await store.writeAppended(record, version, scanned);
+  await agent.failpoints.trigger('job-checkpoint-due');
   const reply = await checkpoints.checkpointAtHome(
     {
       pid: record.pid,
@@ -61,6 +62,8 @@ export async function checkpointJob(
       kill: false,
       actor: SYSTEM_ACTOR,
       generation: 0,
+      isUserJob: record.uid !== 0,
+      jobProcess: { outerPid: record.pid, startTicks: record.startTicks },
     },
     quota.value.capacity,
   );

@@ -44,6 +44,7 @@ export type Failpoint =
   | 'checkpoint-admitted'
   | 'checkpoint-dumped'
   | 'checkpoint-arrived'
+  | 'job-checkpoint-due'
   | 'job-checkpoint-stored'
   | 'sample-due';
 

@@ -2,9 +2,11 @@
 // fails must harm neither the program nor the earlier checkpoints. With the setting `survive.after`, a
 // program that has used enough CPU time becomes a job automatically.
 import { readdirSync } from 'node:fs';
+import { ATTACKER, setprivFor } from '../../helpers/attacker';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 import { refusalText } from '../../helpers/refusal-matchers';
+import type { TestProcess } from '../../helpers/running';
 
 const previousFailpoints = process.env.KRG_FAILPOINTS;
 const FIND_AGENT = "pgrep -of '^krgd --config'";
@@ -102,6 +104,56 @@ test('keeps two complete checkpoints, and survives a checkpoint that fails or ki
     (names) => names === 'node.json',
   );
 }, 120_000);
+
+describe("a due checkpoint of a user's job", () => {
+  const [DUE, ADMITTED] = [
+    '/run/krg/failpoints/job-checkpoint-due',
+    '/run/krg/failpoints/checkpoint-admitted',
+  ];
+  let run: TestProcess;
+  let pid: number;
+
+  beforeEach(async () => {
+    await runInNode(`echo pause | tee ${DUE} ${ADMITTED}`);
+    const script = 'krgcapset --pid $$ -e +SURVIVE; echo $$; read -r line; eval "$line"';
+    run = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
+    pid = Number((await run.waitForOutput(/^\d+$/m))[0]);
+    await runInNode(`until [ -e ${DUE}.reached ]; do sleep 0.1; done`);
+  });
+
+  afterEach(async () => {
+    await runInNode(`kill -9 ${pid}; rm -f ${DUE}* ${ADMITTED}*`);
+    await waitForJob('', (job) => job === undefined);
+  });
+
+  async function resumeCheckpoint(): Promise<string> {
+    await runInNode(`rm ${DUE}`);
+    const readOutcome = async (): Promise<string> =>
+      (await runInNode(`[ ! -e ${ADMITTED}.reached ] || echo admitted`)) ||
+      ((await waitForJob('', () => true))?.reason ?? 'job removed');
+    return eventually(readOutcome, Boolean);
+  }
+
+  test("does not dump a later holder of the job's PID", async () => {
+    run.stdin.end();
+    await run.result();
+    await runInNode(`until echo ${pid - 1} >/proc/sys/kernel/ns_last_pid
+      setsid ${setprivFor(ATTACKER + 1).join(' ')} sleep 600 >/dev/null 2>&1 & [ $! = ${pid} ]; do kill $!; done
+      until grep -qx sleep /proc/${pid}/comm; do :; done`);
+    expect(await resumeCheckpoint()).not.toBe('admitted');
+  });
+
+  test('does not dump the job after it has left its capability cgroup and become root', async () => {
+    const setpriv = `/var/tmp/setpriv-${lab.name}`;
+    await runInNode(`install -m 4755 /usr/bin/setpriv ${setpriv}
+      echo ${pid} >$(findmnt -nfo TARGET -t cgroup2)$(sed -n 's/^0:://p' /proc/self/cgroup)/cgroup.procs`);
+    run.stdin.write(
+      `exec ${setpriv} --reuid 0 --regid 0 --clear-groups sh -c 'rm ${setpriv}; echo root; read line'\n`,
+    );
+    await run.waitForOutput(/^root$/m);
+    expect(await resumeCheckpoint()).toMatch(refusalText('elevated-program'));
+  });
+});
 
 test('checkpoints a program automatically once it has used the CPU time set by survive.after', async () => {
   const script = 'while :; do : busy; done';
