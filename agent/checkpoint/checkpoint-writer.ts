@@ -6,6 +6,7 @@ import {
   toOwnerFields,
   userOf,
   ok,
+  refused,
   type CheckpointReply,
   type CheckpointRequest__Output,
   type ProgressReply,
@@ -79,7 +80,6 @@ import { readWaits } from '../migration/source/thread-waits';
 import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
 import { WarmWorkers } from '../platform/criu/warm-workers';
 import { assertTreeOwner } from '../platform/native/may-signal';
-import { readTreeUser } from '../migration/preflight/confinement';
 import type { OwnedTree } from '../migration/source/track-memory';
 import { isMappedId, withHomeIds } from '../platform/linux/mapped-users';
 
@@ -170,12 +170,12 @@ export class CheckpointWriter {
   /**
    * Runs all checks that are possible before the freeze.
    *
-   * @returns the reason why the tree cannot be checkpointed, or undefined
+   * @returns the tree with its verified owner, or the reason why the tree cannot be checkpointed
    */
-  async findObstacle(
+  async admit(
     { pid, generation, actor, token, isUserJob }: CheckpointRequest__Output,
     root: NodeProcess,
-  ): Promise<Refusal | undefined> {
+  ): Promise<Result<OwnedTree>> {
     const {
       agent,
       deps: { capabilities, frozenTrees, treeInspector },
@@ -185,13 +185,13 @@ export class CheckpointWriter {
       .treeOf(root)
       .find((treeProcess) => !hasCapability(capabilities.sets(treeProcess).permitted, 'CHECKPOINTABLE'));
     if (deniedProcess !== undefined)
-      return refuse('not-checkpointable', { label, deniedPid: deniedProcess.pid }).error;
+      return refuse('not-checkpointable', { label, deniedPid: deniedProcess.pid });
     const criuObstacle = ptraceRefusalReason(root.uid !== 0) ?? (await agent.criuHealth.check()).obstacle;
     if (criuObstacle !== undefined)
-      return {
+      return refused({
         ...withContext(`${agent.peers.self.name} cannot checkpoint ${label}`, criuObstacle),
         kind: 'failed',
-      };
+      });
     // Ignore POSIX locks here. SQLite holds such locks only briefly, and the freeze waits for a moment
     // without them.
     const scan = (): Promise<TreeFacts> => {
@@ -200,17 +200,16 @@ export class CheckpointWriter {
     };
     const facts = await repeatRacedScan(scan, ({ reason }) => reason);
     if (facts.reason === undefined) assertTreeOwner(actor, pid, facts.user);
-    const isElevated = isUserJob === true && facts.user === 'root';
     const obstacle =
-      (isElevated ? refusal('elevated-program', { pid }) : undefined) ??
+      elevatedJobReason(pid, facts, isUserJob) ??
       this.whyBoundToSandbox(root, token !== '') ??
       (await servedLockReason(agent, root)) ??
       (await tracedThreadReason(facts, agent.table));
-    if (obstacle !== undefined) return withContext(`${label} cannot be checkpointed`, obstacle);
-    return (
+    if (obstacle !== undefined) return refused(withContext(`${label} cannot be checkpointed`, obstacle));
+    const reason =
       checkCanFreeze(agent, frozenTrees, { pid, generation, migrationId: 0 }, root) ??
-      checkCheckpointable(pid, root, facts, await treeInspector.checkLocalFiles(root, facts))
-    );
+      checkCheckpointable(pid, root, facts, await treeInspector.checkLocalFiles(root, facts));
+    return reason === undefined ? ok({ root, owner: toOwner(facts.user) }) : refused(reason);
   }
 
   // A mapped user's local IDs mean nothing at a restart, so only the home node can write the manifest.
@@ -285,30 +284,32 @@ export class CheckpointWriter {
   /**
    * Writes a checkpoint. The tree resumes after any failure. If pre-copy fails or the disk is too small for
    * pre-copy, all memory is written while the tree is frozen.
+   *
+   * @param admitted the result of `admit`. The helpers and the dump refuse any later change of the owner.
    */
   async write(
     paths: CheckpointPaths,
     request: CheckpointRequest__Output,
-    root: NodeProcess,
+    admitted: OwnedTree,
     capacity: DiskCapacity,
     destination: CheckpointDestination = this.localDestination(paths),
   ): Promise<Result<CheckpointReply>> {
     const { maxBytes: freeBytes } = await readDiskCapacity(dirname(paths.directory), undefined);
     const spaceFactor = destination.allowSeparateBase ? SPACE_FACTOR_SPLIT : SPACE_FACTOR_MERGED;
-    if (freeBytes < spaceFactor * this.anonymousBytesOf(root))
+    if (freeBytes < spaceFactor * this.anonymousBytesOf(admitted.root))
       return this.writeAttempt(
         paths,
         request,
-        root,
+        admitted,
         capacity,
         destination,
         'not enough disk space for two copies of the memory',
       );
     try {
-      return await this.writeAttempt(paths, request, root, capacity, destination);
+      return await this.writeAttempt(paths, request, admitted, capacity, destination);
     } catch (error) {
       if (!(error instanceof PrecopyHelperError)) throw error;
-      return this.writeAttempt(paths, request, root, capacity, destination, error.message);
+      return this.writeAttempt(paths, request, admitted, capacity, destination, error.message);
     }
   }
 
@@ -327,7 +328,7 @@ export class CheckpointWriter {
   private async writeAttempt(
     paths: CheckpointPaths,
     request: CheckpointRequest__Output,
-    root: NodeProcess,
+    { root, owner }: OwnedTree,
     capacity: DiskCapacity,
     destination: CheckpointDestination,
     noPrecopyReason = '',
@@ -349,11 +350,6 @@ export class CheckpointWriter {
         { ...NO_DATA_ENDPOINT, target: agent.peers.self.id },
         paths.images,
       );
-      // The request may have waited since `findObstacle`. The dump refuses any later change of the owner.
-      const { user, reason } = readTreeUser([root]);
-      if (reason !== undefined) return { ok: false, error: reason };
-      assertTreeOwner(request.actor, pid, user);
-      const owner = toOwner(user);
       const baseRound = noPrecopyReason === '' ? await destination.linkBaseCheckpoint(paths, owner) : 0;
       const precopyPaths = {
         directory: paths.images,
@@ -362,7 +358,8 @@ export class CheckpointWriter {
       };
       memory = await precopyMemory(agent, { root, owner }, precopyPaths, noPrecopyReason === '');
       // start CRIU now, to keep its startup out of the downtime
-      this.warmWorkers.prewarm(root);
+      this.warmWorkers.prewarm(root, owner);
+      await agent.failpoints.trigger('checkpoint-prewarmed');
       await memory.copyRound();
       await memory.prepareFreeze();
       const freezeStartMs = performance.now();
@@ -546,6 +543,11 @@ export function checkCapacity(
         refusal('checkpoint-too-large', { size: formatBytes(bytes), quota: limitReason }),
       )
     : undefined;
+}
+
+// A job can leave its capability cgroup, after which only the job's record shows that a user started the job.
+function elevatedJobReason(pid: number, { user }: TreeFacts, isUserJob = false): Refusal | undefined {
+  return isUserJob && user === 'root' ? refusal('elevated-program', { pid }) : undefined;
 }
 
 function checkCheckpointable(

@@ -20,7 +20,7 @@ import { readDiskCapacity, type DiskCapacity } from './disk-capacity';
 import { allocateCheckpointPaths, userCheckpointBytes, removeUnfinished } from './store';
 import { checkSignalPermission } from '../platform/native/may-signal';
 import { hasPid, type StartedProcess } from '../platform/linux/proc/process-ref';
-import type { NodeProcess } from '../platform/linux/process-table';
+import type { OwnedTree } from '../migration/source/track-memory';
 import { treeProcessesAtHome } from '../migration/trees/processes-at-home';
 import { toRefusalMessage } from '../cluster/rpc/peer-client';
 import { failure } from '../../proto/errors';
@@ -225,16 +225,16 @@ export class Checkpoints {
       const root = agent.table.byPid(pid);
       if (root === undefined || hasJobEnded(request))
         return { refusal: toRefusalMessage(refusal('process-exited', { pid })) };
-      const obstacle = await this.writer.findObstacle(request, root);
-      if (obstacle !== undefined) return { refusal: toRefusalMessage(obstacle) };
+      const admitted = await this.writer.admit(request, root);
+      if (!admitted.ok) return { refusal: toRefusalMessage(admitted.error) };
       await agent.failpoints.trigger('checkpoint-admitted');
       if (request.token === '')
         return this.journalResult(
           request,
           root.stat.comm,
-          await this.checkpointWithQuota(request, root, capacity),
+          await this.checkpointWithQuota(request, admitted.value, capacity),
         );
-      const sendResult = await this.checkpointAndSendHome(request, root);
+      const sendResult = await this.checkpointAndSendHome(request, admitted.value);
       return sendResult.ok ? sendResult.value : { refusal: toRefusalMessage(sendResult.error) };
     } catch (error) {
       return { refusal: toRefusalMessage(failure(`checkpointing ${pid} failed`, error)) };
@@ -269,12 +269,12 @@ export class Checkpoints {
   // node.
   private async checkpointAndSendHome(
     request: CheckpointRequest__Output,
-    root: NodeProcess,
+    tree: OwnedTree,
   ): Promise<Result<CheckpointReply>> {
     const { paths } = this.agent.config;
     const { pid } = request;
     const directory = join(paths.run, 'images', `${pid}.save.out`);
-    const noSpaceReason = diskFullReason(paths, this.writer.anonymousBytesOf(root));
+    const noSpaceReason = diskFullReason(paths, this.writer.anonymousBytesOf(tree.root));
     if (noSpaceReason !== undefined)
       return refuse('node-out-of-disk', { node: this.agent.peers.self.name, shortage: noSpaceReason });
     removePrivateDirectory(directory);
@@ -287,7 +287,7 @@ export class Checkpoints {
       return await this.writer.write(
         checkpointPaths,
         request,
-        root,
+        tree,
         await readDiskCapacity(directory, undefined),
         {
           allowSeparateBase: false,
@@ -316,7 +316,7 @@ export class Checkpoints {
   // disk quota.
   private checkpointWithQuota(
     request: CheckpointRequest__Output,
-    root: NodeProcess,
+    tree: OwnedTree,
     givenCapacity: DiskCapacity | undefined,
   ): Promise<Result<CheckpointReply>> {
     const { directory, actor } = request;
@@ -326,7 +326,7 @@ export class Checkpoints {
       this.checkpointInto(
         baseDirectory,
         request,
-        root,
+        tree,
         (base) => givenCapacity ?? this.availableCapacity(base, uid === 0 ? undefined : uid),
       );
     return uid === 0 ? runCheckpoint() : this.perUserMutex.runExclusive(uid, runCheckpoint);
@@ -335,18 +335,18 @@ export class Checkpoints {
   private async checkpointInto(
     base: string,
     request: CheckpointRequest__Output,
-    root: NodeProcess,
+    tree: OwnedTree,
     getCapacity: (base: string) => DiskCapacity | Promise<DiskCapacity>,
   ): Promise<Result<CheckpointReply>> {
     const paths = await allocateCheckpointPaths(base, request.pid);
     if (!paths.ok) return paths;
     const capacity = await getCapacity(base);
-    const noSpaceRefusal = checkCapacity(root, this.writer.anonymousBytesOf(root), capacity);
+    const noSpaceRefusal = checkCapacity(tree.root, this.writer.anonymousBytesOf(tree.root), capacity);
     const destination = isJobCheckpoint(request)
-      ? this.writer.jobDestination(paths.value, root, capacity)
+      ? this.writer.jobDestination(paths.value, tree.root, capacity)
       : undefined;
     if (noSpaceRefusal === undefined)
-      return this.writer.write(paths.value, request, root, capacity, destination);
+      return this.writer.write(paths.value, request, tree, capacity, destination);
     await removeUnfinished(paths.value);
     return { ok: false, error: noSpaceRefusal };
   }

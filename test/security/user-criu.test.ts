@@ -320,21 +320,28 @@ libc.prctl(4, 1, 0, 0, 0)`;
     run.kill();
   });
 
-  test("dumps no process that has become root while its user's checkpoint request waited", async () => {
+  test.each([
+    ['its user', ATTACKER],
+    ['root', 0],
+  ])("dumps no process that has become root while %s's checkpoint request waited", async (_who, uid) => {
     const { run, pid } = await startShell();
-    const failpoint = pathOn('n1', '/run/krg/failpoints/checkpoint-admitted');
-    await lab.output('n1', ['checkpoint', String(pid)]); // creates the directory that a wrapped CRIU needs
-    controlCriu('n1', 'dump', 'id -u >$NOTES');
-    writeFileSync(failpoint, 'pause');
-    const request = asUser(lab, 'n1', `checkpoint ${pid}`);
-    await eventually(() => Promise.resolve(existsSync(`${failpoint}.reached`)), Boolean);
+    const admitted = pathOn('n1', '/run/krg/failpoints/checkpoint-admitted');
+    const prewarmed = pathOn('n1', '/run/krg/failpoints/checkpoint-prewarmed');
+    writeFileSync(admitted, 'pause');
+    const request = asUser(lab, 'n1', `checkpoint ${pid}`, { uid });
+    await eventually(() => Promise.resolve(existsSync(`${admitted}.reached`)), Boolean);
     run.stdin.write(
       `exec ${copyPython(0o4755)} -c 'import os; os.setuid(0); print("root", flush=True); input()'\n`,
     );
     await run.waitForOutput(/^root$/m);
-    rmSync(failpoint);
-    expect((await request).stderr).toMatch(refusalText('process-not-permitted'));
-    expect(existsSync(pathOn('n1', NOTES))).toBe(false);
+    writeFileSync(prewarmed, 'pause');
+    rmSync(admitted);
+    const workers = await eventually(
+      () => lab.exec('n1', ['pgrep', '-af', `krg-criu-worker .*/${pid}.skip`]),
+      ({ code }) => code === 0,
+    ).finally(() => rmSync(prewarmed));
+    expect((await request).stderr).toMatch(refusalText('elevated-program'));
+    expect(workers.stdout).toContain(`--user ${ATTACKER}:`);
     run.kill();
   });
 

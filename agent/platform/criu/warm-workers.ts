@@ -50,15 +50,17 @@ export class WarmWorkers {
   /**
    * Starts a worker for a tree that will probably be dumped soon. `root` is the entry that the caller has
    * checked. A new lookup by PID could miss the guest, and so choose a CRIU without a sandbox.
+   *
+   * @param owner the verified owner, if the caller knows one; by default, the root's current user
    */
-  prewarm(root: NodeProcess): void {
+  prewarm(root: NodeProcess, owner?: Owner): void {
     const [pid, isGuest] = [root.pid, root.kind === 'guest'];
     this.drop(pid);
     const status = readStatusText(root.outerPid);
     if (status === undefined || this.context.failpoints.isOverridden('criu-dump')) return;
     const timer = setTimeout(() => this.drop(pid), IDLE_TIMEOUT_MS);
     this.warm.set(pid, {
-      worker: this.start(root, toOwner(treeUser([status]).user), this.sandboxOf(root)),
+      worker: this.start(root, owner ?? toOwner(treeUser([status]).user), this.sandboxOf(root)),
       isGuest,
       timer,
     });

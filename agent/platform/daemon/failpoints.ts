@@ -42,6 +42,7 @@ export type Failpoint =
   | 'target-resuming'
   | 'target-running'
   | 'checkpoint-admitted'
+  | 'checkpoint-prewarmed'
   | 'checkpoint-dumped'
   | 'checkpoint-arrived'
   | 'job-checkpoint-due'
