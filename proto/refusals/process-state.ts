@@ -709,7 +709,7 @@ export const PROCESS_STATE_REFUSALS = {
     message: ({ pid }: { pid: number }) =>
       `process ${pid} has become root after a user started it or its ancestor, and may hold that user's descriptors`,
     summary: "A user's process has become root, as through sudo.",
-    remedy: 'Start the program with `sudo krgrun`.',
+    remedy: "Start the program with `sudo krgrun`, and name the command's PID instead of sudo's.",
   },
   'no-longer-automatic': {
     kind: 'cannot-move',

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { ViewSource } from '../../agent/api/procfs/node-view';
 import { decodeRow } from '../../agent/api/procfs/row-format';
-import { readTreeUser } from '../../agent/migration/preflight/confinement';
+import { readTreeCredentials } from '../../agent/migration/preflight/confinement';
 import { readFileCredentials, readStat } from '../../agent/platform/linux/proc/proc';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { scratchDirectory } from '../helpers/scratch';
@@ -54,7 +54,8 @@ test("reads one long status of an account, and lets none of the account's proces
   for (const pid of pids) table['readOne'](pid);
   expect(readBytes() - before).toBeLessThan(256 << 10);
   expect(table.all().map(({ uid }) => uid)).toEqual(Array(20).fill(MALLORY));
-  expect(readTreeUser(table.all()).reason?.code).toBe('extra-linux-capabilities');
+  const { reason } = await readTreeCredentials({} as never, table.all());
+  expect(reason?.code).toBe('extra-linux-capabilities');
   expect(readFileCredentials(ordinary).groups).toEqual([500_000, 500_001]);
 });
 

@@ -9,6 +9,7 @@ import { ViewSource } from '../../agent/api/procfs/node-view';
 import { makeJobsRunDirectory, restoreMarkPath } from '../../agent/checkpoint/jobs/auto-restart';
 import { Jobs } from '../../agent/checkpoint/jobs/jobs';
 import { Restarts } from '../../agent/checkpoint/restarts';
+import { readTreeCredentials } from '../../agent/migration/preflight/confinement';
 import { identifyFiles } from '../../agent/migration/preflight/file-identity';
 import { readMaps, verifiedLookup } from '../../agent/migration/preflight/tree-facts';
 import { listTreeFiles, type TreeFile } from '../../agent/migration/preflight/tree-files';
@@ -560,4 +561,17 @@ test("serves no environment of root's to the user who owns the process after the
   const { rows } = await source.snapshot(['environ']);
   expect(rows).toHaveLength(1);
   expect(Buffer.concat(rows).includes('SECRET=1')).toBe(false);
+});
+
+test("refuses a user's setuid program in the check that precedes each pre-dump round", async () => {
+  const script = 'import os; os.setuid(0); print(flush=True); input()';
+  const program = spawn('setpriv', [`--ruid=${ATTACKER}`, '/usr/bin/python3', '-c', script]);
+  await once(program.stdout, 'data');
+  const files = new UserFiles(native);
+  const { reason } = await readTreeCredentials(files, [
+    { pid: program.pid, outerPid: program.pid } as NodeProcess,
+  ]);
+  files.close();
+  program.kill();
+  expect(reason?.code).toBe('elevated-program');
 });

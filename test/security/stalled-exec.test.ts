@@ -6,6 +6,7 @@ import { closeSync, mkdirSync, openSync, renameSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { ViewSource } from '../../agent/api/procfs/node-view';
+import { readTreeCredentials } from '../../agent/migration/preflight/confinement';
 import { DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { gatherTreeFacts } from '../../agent/migration/preflight/large-trees';
 import { TaskHost } from '../../agent/migration/tasks/task-host';
@@ -98,6 +99,10 @@ describe('a process that waits inside execve', () => {
     expect([wasStartedByUser(pid, 0), wasStartedByUser(pid, 0), isStalled()]).toEqual([false, false, true]);
     expect(logged).toEqual([pid]);
     expect(wasStartedByUser(process.ppid, 0)).toBe(true);
+  });
+
+  test('does not pass for a program that root has executed', async () => {
+    expect((await readTreeCredentials(files, [before])).reason?.code).toBe('stalled-in-execve');
   });
 
   test("has no readable descriptors, whereas other processes' descriptors stay readable", () => {

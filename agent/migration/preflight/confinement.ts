@@ -15,7 +15,8 @@ import { isMappedId } from '../../platform/linux/mapped-users';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { subordinateGroupReason, subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { isKnownLandlocked, LANDLOCK } from '../../platform/native/confinement-probe';
-import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
+import { unlessStalled } from '../../platform/linux/proc/exec-locked-entries';
+import { wasExecutedByNonRoot, wasStartedByUser } from '../../platform/linux/proc/process-ref';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { groupListReason, pendingTrapReason } from './process-limits';
 
@@ -54,14 +55,6 @@ export function namelessMappingReason({ uid }: NodeProcess, maps: readonly ProcM
   return nameless && refusal('mapped-guest-memory', { path: nameless.path });
 }
 
-/** Determines the user of a tree from all threads, because each thread has its own credentials. */
-export function readTreeUser(processes: readonly NodeProcess[]): TreeUser {
-  return userOfThreads(
-    processes,
-    processes.flatMap(({ outerPid }) => readThreadStatuses(outerPid)),
-  );
-}
-
 function userOfThreads([root]: readonly NodeProcess[], statuses: readonly string[]): TreeUser {
   const found = treeUser(statuses);
   return statuses.length > 0
@@ -70,7 +63,8 @@ function userOfThreads([root]: readonly NodeProcess[], statuses: readonly string
 }
 
 /**
- * Like `readTreeUser`, and also refuses a tree with memory that the kernel hides from the user. CRIU has
+ * Determines the user of a tree from all threads, because each thread has its own credentials.
+ * Refuses a tree with memory that the kernel hides from the user. CRIU has
  * only the user's credentials, and may not trace such a process.
  * Also refuses the state in the same status files that CRIU cannot dump: too many groups, or a pending SIGTRAP.
  */
@@ -89,7 +83,7 @@ export async function readTreeCredentials(
     const reason = groupListReason(pid, statuses) ?? pendingTrapReason(pid, statuses);
     if (reason !== undefined) return { user, reason };
   }
-  if (user === 'root') return { user, reason: confinedRootReason(threads) };
+  if (user === 'root') return { user, reason: confinedRootReason(threads) ?? setuidRootReason(processes) };
   const groupReason = processes[0]?.kind === 'local' ? subordinateGroupReason(user) : undefined;
   if (groupReason !== undefined) return { user, reason: groupReason };
   const nonDumpable = processes.filter(({ outerPid }) => isNonDumpable(outerPid, user.uid));
@@ -115,6 +109,16 @@ function nonDumpableReason(nonDumpable: readonly NodeProcess[]): Refusal | undef
 
 function isReadableBy(uid: number, file: FoundFile | undefined): boolean {
   return file !== undefined && (file.uid === uid || file.mayRead);
+}
+
+// The user who executed a setuid program has chosen the descriptors that root's CRIU would dump and reopen.
+function setuidRootReason(processes: readonly NodeProcess[]): Refusal | undefined {
+  for (const { pid, outerPid } of processes) {
+    const isElevated = unlessStalled(() => wasExecutedByNonRoot(outerPid));
+    if (isElevated === undefined) return refusal('stalled-in-execve', { pid });
+    if (isElevated) return refusal('elevated-program', { pid });
+  }
+  return undefined;
 }
 
 // CRIU reopens the files of root's trees with all capabilities, and follows the symbolic links of UID 0.

@@ -69,7 +69,7 @@ import {
   type ProcMap,
 } from '../../platform/linux/proc/proc';
 import { toOwner, type FileUser, type TreeUser } from '../../platform/linux/proc/credentials';
-import { isUnchanged, processRef, wasExecutedByNonRoot } from '../../platform/linux/proc/process-ref';
+import { isUnchanged, processRef } from '../../platform/linux/proc/process-ref';
 import { confinementReason, labelReason, readTreeCredentials } from './confinement';
 import type { FileLookup } from './file-identity';
 import { findRestrictedFiles, findRenamedStreams, unreadableDirectoryReason } from './restricted-files';
@@ -425,17 +425,13 @@ async function gatherFacts(
 }
 
 // The scheduler ignores a user's capabilities for root's processes, but relies on cached UIDs. This check uses the
-// current credentials, and is repeated on the frozen tree. A setuid program is refused even without such
-// capabilities, because its user has chosen the descriptors that root's CRIU would dump and reopen.
+// current credentials, and is repeated on the frozen tree.
 function elevationReason(
   processes: readonly NodeProcess[],
   user: TreeFacts['user'],
   { record }: PreflightContext,
 ): Refusal | undefined {
-  const elevated =
-    user === 'root'
-      ? processes.find((proc) => !isRecordOf(record(proc), 0) || wasExecutedByNonRoot(proc.outerPid))
-      : undefined;
+  const elevated = user === 'root' ? processes.find((proc) => !isRecordOf(record(proc), 0)) : undefined;
   return elevated && refusal('elevated-program', { pid: elevated.pid });
 }
 
