@@ -65,7 +65,8 @@ export async function renameGhosts(
   const remaps = join(directory, REMAPS);
   const ghosts = existsSync(remaps) ? ghostsIn(readImage(remaps)) : new NumberMap<number>([]);
   if (ghosts.size === 0) return undefined;
-  for (const [file, ghost] of ghosts)
+  const fileByGhost = new NumberMap([...ghosts].map(([file, ghost]) => [ghost, file]));
+  for (const [ghost, file] of fileByGhost)
     if (user !== 'root' && !(await chownGhost(user, join(directory, `ghost-file-${ghost.toString(16)}.img`))))
       return unreadableReason(nameOf(file, readImage(join(directory, FILES))));
   if (view === 'local') makeGhostDirectory(user); // otherwise the file server's node has created the directory

@@ -133,3 +133,17 @@ test('refuses an unreadable ghost before the images leave the source', async () 
 test('reads no images if there are no ghosts', async () => {
   expect(await renameGhosts(directory, USER, 'served')).toBeUndefined();
 });
+
+test('copies a ghost only once, however many files share the ghost', async () => {
+  const writtenBytes = (): number =>
+    Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/io', 'latin1'))?.[1]);
+  const contents = Buffer.alloc(1 << 20);
+  writeImages(['/x'], []);
+  const remaps = Array.from({ length: 20 }, (_, file) => message(file, 1, 1));
+  writeFileSync(join(directory, 'remap-fpath.img'), image(...remaps));
+  // An entry without a GID never gets the user's group.
+  writeFileSync(join(directory, 'ghost-file-1.img'), Buffer.concat([image(message(0)), contents]));
+  const before = writtenBytes();
+  await renameGhosts(directory, USER, 'served');
+  expect(writtenBytes() - before).toBeLessThan(10 * contents.length);
+});
