@@ -383,6 +383,18 @@ libc.prctl(4, 1, 0, 0, 0)`;
     run.kill();
   });
 
+  test("refuses securebits, which a user's CRIU cannot restore, and the program continues", async () => {
+    const { run, pid } = await startShell([
+      'setpriv',
+      '--securebits',
+      '+no_setuid_fixup_locked',
+      ...setprivFor(ATTACKER),
+    ]);
+    expect(await migrationError(pid, 'n2')).toMatch(refusalText('securebits-unverifiable'));
+    expect(await outputOf(run, 'echo alive')).toBe('alive');
+    run.kill();
+  });
+
   test('never freezes a tree in the cgroup of an earlier dump, which a user may have kept alive', async () => {
     const { run, pid } = await startShell();
     const freezerOfNextDump = async (): Promise<string> => {

@@ -24,6 +24,7 @@ import {
 } from '../../platform/criu/image-prctl';
 import { readProcessFlags, setProcessFlags } from '../../platform/criu/image-process-flags';
 import { coreOf, isStopped, pendingSignals } from '../../platform/criu/image-signals';
+import { hasSecurebits } from '../../platform/criu/unprivileged-images';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../platform/criu/image-timers';
 import { setZombieStatus } from '../../platform/criu/image-zombies';
 import type { CriuWorker } from '../../platform/criu/worker';
@@ -160,7 +161,7 @@ export async function runDump(
   recordZombieStatuses(tree, isGuest);
   recordProcessFlags(tree, isGuest);
   rearmAllDueTimers(tree, isGuest);
-  return rejection ?? imagesReason(tree, imageUser);
+  return rejection ?? imagesReason(tree, imageUser, waits.keys());
 }
 
 function fixEventDescriptors(directory: string, usesInotify: boolean): void {
@@ -203,11 +204,16 @@ function recordProcessFlags({ record, directory }: FrozenTree, isGuest: boolean)
 async function imagesReason(
   { record, directory }: FrozenTree,
   user: FileUser | 'root',
+  tids: Iterable<number>,
 ): Promise<Refusal | undefined> {
-  return (
-    incompleteDumpRefusal(record.pid, directory) ??
-    (user === 'root' ? undefined : unreadableGhostReason(directory, user))
-  );
+  const incomplete = incompleteDumpRefusal(record.pid, directory);
+  if (incomplete !== undefined || user === 'root') return incomplete;
+  const timeSlice = new TimeSlice();
+  for (const tid of tids) {
+    await timeSlice.yieldIfExpired();
+    if (hasSecurebits(coreOf(directory, tid))) return refusal('securebits-unverifiable');
+  }
+  return unreadableGhostReason(directory, user);
 }
 
 /** Returns a refusal unless the frozen tree's `owner` is the one for whom the dump was prepared. */

@@ -9,7 +9,16 @@ import type { Owner, UserCredentials__Output } from '../../../proto';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import type { ClocksUs } from '../linux/proc/clocks';
 import { readAllCapabilities } from '../linux/proc/machine';
-import { changeEntries, changeField, changeImage, fieldsOf, withFields, type Field } from './image-format';
+import {
+  changeEntries,
+  changeField,
+  changeImage,
+  fieldsOf,
+  messagesAt,
+  numberIn,
+  withFields,
+  type Field,
+} from './image-format';
 import { RESTORE_LOG } from './criu';
 import { type CriuPlan } from '../native/control';
 import { clearTerminalOwners } from './images';
@@ -21,7 +30,7 @@ const KERNEL_CACHE_FILE = 'criu.kdat';
 // creds_entry in images/creds.proto.
 const CORE = /^core-(\d+)\.img$/;
 const THREAD = { in: 5, creds: 10, seccompMode: 11, seccompFilter: 12 } as const;
-const CREDS = { bounding: 12, group: 14 } as const;
+const CREDS = { bounding: 12, securebits: 13, group: 14 } as const;
 const ALL_BITS = 0xffffffff; // for each 32-bit half of a capability set
 
 /** Stops an unprivileged CRIU from reading configuration files, which the user could control. */
@@ -89,6 +98,13 @@ export function prepareImagesForUser(
   letGroupRead(directory, gid);
   // CRIU's standard error is a pipe to the helper that runs CRIU, so the user cannot fill this file system.
   symlinkSync('/proc/self/fd/2', join(directory, RESTORE_LOG));
+}
+
+/** Whether a thread's core entry has securebits. A user's CRIU would fail to set them, after the commit. */
+export function hasSecurebits(core: Buffer): boolean {
+  return messagesAt(core, [THREAD.in, THREAD.creds]).some(
+    (creds) => (numberIn(creds, CREDS.securebits) ?? 0) !== 0,
+  );
 }
 
 // Follows no symbolic links.
