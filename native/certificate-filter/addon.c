@@ -46,10 +46,16 @@ static uintptr_t increment(SSL *connection, int index) {
     return SSL_set_ex_data(connection, index, (void *)count) == 1 ? count : UINTPTR_MAX;
 }
 
+/*
+ * The agent presents a certificate only to other nodes. A web server, such as the server of an eviction
+ * notice, may have longer messages and other keys.
+ */
+static bool is_between_nodes(const SSL *connection) {
+    return SSL_get_certificate(connection) != NULL;
+}
+
 static bool is_expensive(SSL *connection, const unsigned char *message, size_t length) {
-    // The agent presents a certificate only to other nodes. The messages of a web server, such as the server
-    // of an eviction notice, may be longer.
-    const bool is_member = SSL_get_certificate(connection) != NULL;
+    const bool is_member = is_between_nodes(connection);
     if (is_member && length > MAX_MEMBER_MESSAGE_BYTES) return true;
     if (message[0] == SSL3_MT_KEY_UPDATE) return true; /* Node.js never sends one */
     if (message[0] == SSL3_MT_NEWSESSION_TICKET)
@@ -76,12 +82,36 @@ static void filter_message(int is_sent, int version, int type, const void *messa
         memset((unsigned char *)message + SSL3_HM_HEADER_LENGTH, 0xff, length - SSL3_HM_HEADER_LENGTH);
 }
 
+static bool has_p256_key(const X509 *certificate) {
+    char curve[32];
+    const EVP_PKEY *key = X509_get0_pubkey(certificate);
+    return key != NULL && EVP_PKEY_get_group_name(key, curve, sizeof curve, NULL) == 1 &&
+           strcmp(curve, "prime256v1") == 0;
+}
+
+/*
+ * Replaces OpenSSL's verification of a chain. Node.js lets the verification continue after an error, so every
+ * signature of a self-made chain is checked, with keys as slow as the peer likes.
+ */
+static int verify_chain(X509_STORE_CTX *verification, void *unused) {
+    (void)unused;
+    const SSL *connection = X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx());
+    const STACK_OF(X509) *chain = X509_STORE_CTX_get0_untrusted(verification); /* includes the leaf */
+    for (int i = 0; is_between_nodes(connection) && i < sk_X509_num(chain); i++) {
+        if (has_p256_key(sk_X509_value(chain, i))) continue;
+        X509_STORE_CTX_set_error(verification, X509_V_ERR_CERT_REJECTED);
+        return 0;
+    }
+    return X509_verify_cert(verification) > 0;
+}
+
 /* OpenSSL calls this function for each new SSL_CTX, as the constructor of an application-specific data slot.
  */
 static void filter_context(void *context, void *value, CRYPTO_EX_DATA *data, int index, long number,
                            void *pointer) {
     (void)value, (void)data, (void)index, (void)number, (void)pointer;
     SSL_CTX_set_msg_callback(context, filter_message);
+    SSL_CTX_set_cert_verify_callback(context, verify_chain, NULL);
     SSL_CTX_set_options(context, NO_RX_CERTIFICATE_COMPRESSION);
 }
 

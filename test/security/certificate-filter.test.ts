@@ -7,12 +7,12 @@ import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/c
 import { startLab } from '../helpers/lab';
 import { startRootlessCluster } from '../helpers/rootless-cluster';
 
-const selfSigned = (encoding: string): string =>
+const selfSigned = (encoding: string, curve = 'P-256'): string =>
   execFileSync(
     'openssl',
     [
       ...['req', '-x509', '-newkey', 'ec', '-noenc', '-keyout', '/dev/null', '-subj', '/CN=padding'],
-      ...['-pkeyopt', 'ec_paramgen_curve:P-256', '-pkeyopt', `ec_param_enc:${encoding}`],
+      ...['-pkeyopt', `ec_paramgen_curve:${curve}`, '-pkeyopt', `ec_param_enc:${encoding}`],
     ],
     { encoding: 'utf8', stdio: 'pipe' },
   );
@@ -20,6 +20,7 @@ const selfSigned = (encoding: string): string =>
 const PADDINGS = [
   ['nothing', (): string => '', 'accepted'],
   ['a key with explicit curve parameters', (): string => selfSigned('explicit'), 'rejected'],
+  ['a key on a slow curve', (): string => selfSigned('named_curve', 'P-521'), 'rejected'],
   ['many certificates', (): string => selfSigned('named_curve').repeat(8), 'rejected'],
 ] as const;
 
@@ -33,7 +34,7 @@ const server = tls.createServer({ ...files('server'), requestCert: true }, (sock
 server.listen(0, '127.0.0.1', () => tls
   .connect({ ...files('client'), host: '127.0.0.1', port: server.address().port, checkServerIdentity() {} })
   .on('data', (bytes) => report(String(bytes)))
-  .on('error', ({ code }) => report(/DECODE_ERROR|LENGTH_MISMATCH|BAD_LENGTH|INVALID_CONTEXT/.test(code) ? 'rejected' : code)));`;
+  .on('error', ({ code }) => report(/DECODE_ERROR|LENGTH_MISMATCH|BAD_LENGTH|INVALID_CONTEXT|BAD_CERTIFICATE|CERT_REJECTED/.test(code) ? 'rejected' : code)));`;
 
 describe.each(['client', 'server'])('a %s with the longest valid names', (sender) => {
   test.each(PADDINGS)('pads its chain with %s', async (_name, padding, expected) => {
@@ -61,7 +62,7 @@ const report = (result) => (console.log(result), process.exit());
 require('tls')
   .connect({ host: '127.0.0.1', port: 7700, key, cert: cert + '\\n' + process.env.PADDING, rejectUnauthorized: false, ALPNProtocols: ['h2'] })
   .on('data', () => report('accepted'))
-  .on('error', ({ code }) => report(/DECODE_ERROR|ILLEGAL_PARAMETER/.test(code) ? 'rejected' : code));`;
+  .on('error', ({ code }) => report(/DECODE_ERROR|ILLEGAL_PARAMETER|BAD_CERTIFICATE/.test(code) ? 'rejected' : code));`;
 
 test('the agent filters the certificates on its cluster port', async () => {
   const lab = await startLab({ nodes: 1, bare: true });

@@ -2,10 +2,12 @@
 // 2 MiB of every readable socket per turn. The TLS and HTTP/2 work for those bytes happens before the gate (gate.ts)
 // sees a message, and the sender chooses how costly each byte is. A socket that waits here loses nothing.
 import type { Socket } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
 
 const SLICE_MS = 20;
 const MAX_READING_HANDSHAKES = 4;
 const ROTATION_INTERVAL_MS = 4;
+const MAX_REST_MS = 100;
 
 /** The libuv stream of a socket. `reading` is whether the socket's JavaScript stream wants data. */
 interface StreamHandle {
@@ -72,16 +74,15 @@ export function shareReadSlice(socket: Socket, key: string): void {
 export class HandshakeRotation {
   private readonly reading = new Set<Socket>();
   private readonly waiting = new Set<Socket>();
-  private timer: NodeJS.Timeout | undefined;
+  private isRotating = false;
 
   /** Adds a TCP socket that the TLS server has just wrapped. */
   add(socket: Socket): void {
     socket.once('close', () => this.remove(socket));
-    if (this.waiting.size === 0 && this.reading.size < MAX_READING_HANDSHAKES)
-      return void this.reading.add(socket);
+    if (!this.isRotating && this.reading.size < MAX_READING_HANDSHAKES) return void this.reading.add(socket);
     this.waiting.add(socket);
     process.nextTick(() => setReading(socket, false)); // after the TLS socket has started to read
-    this.timer ??= setTimeout(() => this.rotate(), ROTATION_INTERVAL_MS);
+    if (!this.isRotating) void this.rotate();
   }
 
   /** Removes a socket whose handshake has ended. */
@@ -90,17 +91,28 @@ export class HandshakeRotation {
     if (this.waiting.delete(socket)) setReading(socket, true);
   }
 
-  private rotate(): void {
+  private async rotate(): Promise<void> {
+    this.isRotating = true;
+    while (this.waiting.size > 0) {
+      const startMs = performance.now();
+      await pause(ROTATION_INTERVAL_MS);
+      this.stopReading();
+      // A call from another node needs several turns, which must not all be long.
+      const elapsedMs = performance.now() - startMs;
+      if (elapsedMs > SLICE_MS) await pause(Math.min(elapsedMs, MAX_REST_MS));
+      for (const socket of [...this.waiting].slice(0, MAX_READING_HANDSHAKES)) {
+        this.remove(socket);
+        this.reading.add(socket);
+      }
+    }
+    this.isRotating = false;
+  }
+
+  private stopReading(): void {
     for (const socket of this.reading) {
       setReading(socket, false);
       this.waiting.add(socket);
     }
     this.reading.clear();
-    for (const socket of this.waiting) {
-      if (this.reading.size === MAX_READING_HANDSHAKES) break;
-      this.remove(socket);
-      this.reading.add(socket);
-    }
-    this.timer = this.waiting.size === 0 ? undefined : setTimeout(() => this.rotate(), ROTATION_INTERVAL_MS);
   }
 }
