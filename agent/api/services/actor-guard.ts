@@ -5,7 +5,9 @@ import type { Actor__Output, PeerHandlers } from '../../../proto';
 import { failure, formatRefusal, refusal, withContext, type Refusal } from '../../../proto/errors';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 import type { AgentContext } from '../../context';
-import { whyOtherUser } from '../../platform/linux/visiting-users';
+import { whyNotListed } from '../../platform/linux/account-names';
+import { UNKNOWN_USER_NAME } from '../../platform/linux/user-names';
+import { userNameOf, whyOtherUser } from '../../platform/linux/visiting-users';
 import { findMappedUid, isMappedId } from '../../platform/linux/mapped-users';
 
 interface ActorRequest {
@@ -44,7 +46,7 @@ export function guardActors(
         request.actor = { pid: 0, ...request.actor, uid: mappedUid, gid: mappedUid };
         proceed();
       };
-      whyOtherUser(agent.config, uid, userName)
+      whyActorRefused(agent.config, uid, userName)
         .then((reason) => (reason === undefined ? proceed() : proceedAsMapped(reason)))
         .catch((error: unknown) => refuse(failure(`cannot handle a request of user ${uid}`, error)));
     };
@@ -53,6 +55,16 @@ export function guardActors(
     guard(method, handle as Handler),
   ]);
   return Object.fromEntries(guarded) as PeerHandlers;
+}
+
+// A UID with neither a local account nor a visitor matches every name, although a container may use the UID.
+async function whyActorRefused(
+  config: AgentContext['config'],
+  uid: number,
+  name: string,
+): Promise<Refusal | undefined> {
+  const reason = await whyOtherUser(config, uid, name);
+  return reason ?? (userNameOf(config, uid) === UNKNOWN_USER_NAME ? whyNotListed(config, uid) : undefined);
 }
 
 // Each reply type has one of these fields. Serialization drops the others.
