@@ -8,6 +8,7 @@
 #include "preload/job-control.h"
 #include "preload/no-libc.h"
 #include "preload/prctl-settings.h"
+#include "preload/private-sockets.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -61,7 +62,10 @@ long ptrace(enum __ptrace_request request, ...) {
      * SIGCONT. */
     if (request == PTRACE_SEIZE || request == PTRACE_INTERRUPT) hides_job_control = request == PTRACE_SEIZE;
     note_ptrace_request(request, pid);
-    if (request == PTRACE_DETACH) reenter_marked_call(pid);
+    if (request == PTRACE_DETACH) {
+        empty_descriptor_store();
+        reenter_marked_call(pid);
+    }
     long result = preload_syscall(SYS_ptrace, (long)request, pid, address, is_peek ? (long)&peeked : data);
     if (request == PTRACE_DETACH && result == -ESRCH) result = 0;
     if (!is_peek || result < 0) return preload_set_errno(result);

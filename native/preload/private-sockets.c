@@ -9,6 +9,7 @@
 #include "preload/no-libc.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/filter.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -20,6 +21,9 @@ enum { TAG_BYTES = sizeof(void *) };
 /* CRIU binds the store before it forks, so all restoring processes inherit the secret. */
 static uint32_t secret[2];
 static bool has_secret;
+/* A copy of the store's socket, which CRIU moves to an unknown number. The restored processes close the copy.
+ */
+static long store_fd = -1;
 
 static bool has_abstract_prefix(const struct sockaddr *address, socklen_t size, const char *prefix) {
     const char *at = (const char *)address + sizeof address->sa_family, *end = (const char *)address + size;
@@ -67,8 +71,15 @@ long send_with_secret(int fd, const struct msghdr *message, int flags) {
 /* CRIU connects the store to itself. From then on, the kernel refuses every other sender. */
 long finish_private_connect(int fd, const struct sockaddr *address, socklen_t size) {
     const int unused = 0;
-    return has_abstract_prefix(address, size, STORE_PREFIX)
-               ? preload_syscall5(SYS_setsockopt, fd, SOL_SOCKET, SO_DETACH_FILTER, (long)&unused,
-                                  sizeof unused)
-               : 0;
+    if (!has_abstract_prefix(address, size, STORE_PREFIX)) return 0;
+    store_fd = preload_syscall(SYS_fcntl, fd, F_DUPFD_CLOEXEC, fd, 0);
+    if (store_fd < 0) return store_fd;
+    return preload_syscall5(SYS_setsockopt, fd, SOL_SOCKET, SO_DETACH_FILTER, (long)&unused, sizeof unused);
+}
+
+void empty_descriptor_store(void) {
+    char byte;
+    /* The socket is nonblocking, and read(2) discards a message's descriptors. */
+    while (store_fd >= 0)
+        if (preload_syscall(SYS_read, store_fd, (long)&byte, sizeof byte, 0) <= 0) store_fd = -1;
 }
