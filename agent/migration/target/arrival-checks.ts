@@ -28,14 +28,15 @@ import { diskFullReason } from '../../platform/daemon/private-directory';
 import { restrictedFileRefusal, compareFiles, type FileComparison } from '../preflight/file-identity';
 import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/cpu-features';
 import { readMemory } from '../../platform/linux/proc/machine';
-import { STAND_IN_COMM, type NodeProcess, type ProcessTable } from '../../platform/linux/process-table';
+import { PF_EXITING } from '../../platform/linux/proc/proc';
+import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import { userMismatchReason } from '../../platform/linux/user-names';
 import { claimUid } from '../../platform/linux/visiting-users';
 import { isMappedId } from '../../platform/linux/mapped-users';
 
-const STAND_IN_POLL_INTERVAL_MS = 10;
-const MAX_STAND_IN_POLLS = 200;
+const PID_POLL_INTERVAL_MS = 10;
+const MAX_PID_POLLS = 200;
 const MEMORY_MARGIN = 1.1; // Allows for page tables and the shim in addition to the resident memory.
 
 /**
@@ -48,7 +49,7 @@ export async function checkArrival(
 ): Promise<Refusal | undefined> {
   const criuObstacle = await criuMismatchReason(agent.criuHealth, tree.criuVersion);
   const userObstacle = userMismatchRefusal(tree) ?? (await accountRefusal(agent, tree));
-  await waitForStandIns(agent.table, tree);
+  await waitForPids(agent.table, tree);
   const conflicting = tree.processes.find((process) => agent.table.isGuestPidTaken(process.pid));
   if (conflicting !== undefined && isGuestRangePid(conflicting.pid, agent.peers.self.id))
     return refusal('pid-held-by-deputy', { pid: conflicting.pid });
@@ -77,15 +78,16 @@ export async function checkLocalFiles(
   return reason === undefined ? ok(rootOpened) : refused(reason);
 }
 
-// Refreshes the table. A parent can follow its last child immediately, while its stand-in is still exiting.
-async function waitForStandIns(table: ProcessTable, { processes }: TreeDescription__Output): Promise<void> {
+// Refreshes the table, and waits for the exiting processes and helpers that hold the tree's PIDs: the tree's own
+// former copy, or the stand-in of a parent that follows its last child.
+async function waitForPids(table: ProcessTable, { processes }: TreeDescription__Output): Promise<void> {
   const pids = new Set(processes.map(({ pid }) => pid));
   const isInTheWay = ({ pid, kind, stat }: NodeProcess): boolean =>
-    pids.has(pid) && stat.comm === STAND_IN_COMM && (kind === 'krg' || stat.state === 'Z');
-  for (let polls = 0; polls < MAX_STAND_IN_POLLS; polls++) {
+    pids.has(pid) && (kind === 'krg' || (stat.flags & PF_EXITING) !== 0) && table.isGuestPidTaken(pid);
+  for (let polls = 0; polls < MAX_PID_POLLS; polls++) {
     table.refreshChanged();
     if (!table.all().some(isInTheWay)) return;
-    await pause(STAND_IN_POLL_INTERVAL_MS);
+    await pause(PID_POLL_INTERVAL_MS);
   }
 }
 

@@ -115,3 +115,47 @@ for (const [resource, mode, acquire, check] of RESOURCES)
     await atHome(`kill ${pid}`);
     expect((await run.result()).stdout.match(/(?<=outcome ).*/g)).toEqual(targets.map(() => 'ok'));
   });
+
+withTun("releases CRIU's copy of a locked file before the program resumes at home", async () => {
+  const python = ['/usr/bin/python3', '-c', CHECK_AFTER_MIGRATIONS, TAKE_FLOCK, TAKE_FLOCK];
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), ...python], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/ready 0 (\d+)\n/))[1]);
+  await migrateTo(lab, pid, 'n2');
+  await run.waitForOutput(/ready 1/);
+  const file = `${FAILPOINTS}/home-restored`;
+  await atHome(`mkdir -p ${FAILPOINTS}; echo pause >${file}`);
+  const migration = migrateTo(lab, pid, 'n1');
+  const delayCriuExit = `until [ -e ${file}.reached ]; do sleep 0.02; done
+    criu=$(grep -hs TracerPid /proc/[0-9]*/status | cut -f2 | sort -n | tail -n 1)
+    exec strace -e trace=exit_group -e inject=exit_group:delay_enter=500ms -p $criu 2>&1`;
+  const tracer = lab.spawn('n1', ['sh', '-c', delayCriuExit], { cwd: '/' });
+  await tracer.waitForOutput(/attached/).finally(() => atHome(`rm ${file}`));
+  await Promise.all([migration, tracer.result(), run.waitForOutput(/ready 2/)]);
+  await atHome(`kill ${pid}`);
+  expect((await run.result()).stdout.match(/(?<=outcome ).*/g)).toEqual(['ok', 'ok']);
+});
+
+/** Traces the only `sleep` process, whose zombie then remains until shortly after the end of the input. */
+const DELAY_REAPING = `
+import ctypes, subprocess, sys, time
+PTRACE_SEIZE = 0x4206
+print('result', ctypes.CDLL(None).ptrace(PTRACE_SEIZE, int(subprocess.check_output(['pgrep', '-xf', 'sleep 1000'])), 0, 0), flush=True)
+sys.stdin.read(); time.sleep(0.5)`;
+
+test('a program can return to a node on which its former copy is still a zombie', async () => {
+  const run = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000'], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+)\n/))[1]);
+  await migrateTo(lab, pid, 'n2');
+  const onSource = (line: string): Promise<string> => lab.output('n2', ['sh', '-c', line], { cwd: '/' });
+  const file = `${FAILPOINTS}/source-injecting`;
+  await onSource(`mkdir -p ${FAILPOINTS}; rm -f ${file}.reached; echo pause >${file}`);
+  const migration = migrateTo(lab, pid, 'n3');
+  await onSource(`until [ -e ${file}.reached ]; do sleep 0.02; done`);
+  const tracer = lab.spawn('n2', ['/usr/bin/python3', '-c', DELAY_REAPING], { cwd: '/' });
+  await tracer.waitForOutput(/result 0/).finally(() => onSource(`rm ${file}`));
+  await migration;
+  tracer.stdin.end();
+  await migrateTo(lab, pid, 'n2');
+  await atHome(`kill ${pid}`);
+  await Promise.all([run.result(), tracer.result()]);
+});
