@@ -85,10 +85,9 @@ export class Signals {
     );
     const isMissing = (target: ControlTarget__Output): boolean =>
       target.kind !== 'user' && resultOf(results, target).errno === ESRCH;
-    const lastNodes = new Map<ControlTarget__Output, number>();
     let missing = targets.filter(isMissing);
     for (let count = 0; count < MAX_SEARCHES && missing.length > 0; count++) {
-      const searchResults = await this.searchAndAct(request, missing, lastNodes);
+      const searchResults = await this.searchAndAct(request, missing);
       for (const [target, result] of searchResults) results.set(target, result);
       missing = [...searchResults.keys()].filter(isMissing);
     }
@@ -97,11 +96,10 @@ export class Signals {
 
   // Searches the cluster for targets that the home node did not know, and performs the request. A thread's request
   // goes to the home node of the thread's process. Any other request goes to the node that has found the target.
-  // The result omits unknown targets, and targets that the previous search (`lastNodes`) found on the same node.
+  // The result omits unknown targets.
   private async searchAndAct(
     request: ControlRequest__Output,
     targets: readonly ControlTarget__Output[],
-    lastNodes: Map<ControlTarget__Output, number>,
   ): Promise<ResultsByTarget> {
     const searches = await this.threadResolver.resolveInCluster(targets.map(({ id }) => id));
     const results = new Map<ControlTarget__Output, ControlResult>();
@@ -114,8 +112,6 @@ export class Signals {
       if (search?.ok === false) results.set(target, { message: search.error.message });
       if (search?.ok !== true || search.value === undefined) continue;
       const { pid, node } = search.value;
-      if (lastNodes.get(target) === node) continue;
-      lastNodes.set(target, node);
       if (pid === target.id) retries.set(target, { target, node });
       else if (request.action === 'kill' && target.kind === 'process')
         retries.set({ ...target, id: pid }, { target, node: responsibleNodeOf(this.agent, pid) });
