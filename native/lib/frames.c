@@ -19,7 +19,7 @@ static const size_t INPUT_MIN_BYTES = 4096;
  * The input buffer grows beyond this size only to hold a larger frame, such as START or STATE, and is shrunk
  * again afterwards.
  */
-static const size_t INPUT_RETAINED_BYTES = 131072;
+static const size_t INPUT_RETAINED_BYTES = 262144;
 /* A frame is assembled from the header and two payload pieces, head and tail. */
 enum { PIECES = 3 };
 /* For a smaller payload, copying into the queue is cheaper than a separate system call. */

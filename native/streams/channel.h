@@ -15,10 +15,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { MAX_CHANNELS = 64, WINDOW_BYTES = 524288, MAX_EOF_MARKS = 16 };
+enum { MAX_CHANNELS = 64, WINDOW_BYTES = 1 << 20, MAX_EOF_MARKS = 16 };
 /* With its 15 bytes of headers, a full DATA frame fills a whole number of Node.js's reads and of TLS records.
  */
-enum { DATA_MAX_BYTES = 131072 - 15, ACK_BYTES = DATA_MAX_BYTES };
+enum { DATA_MAX_BYTES = WINDOW_BYTES / 4 - 15, ACK_BYTES = DATA_MAX_BYTES };
 
 enum channel_kind { KIND_PIPE, KIND_SOCK, KIND_TTY, KIND_FILE };
 enum direction { DIRECTION_IN = 1, DIRECTION_OUT = 2 };

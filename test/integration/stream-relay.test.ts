@@ -41,7 +41,7 @@ test('the deputy repeats an EOF that the previous shim has confirmed but the nex
 });
 
 test('the deputy sends the rest of a burst without further input, once the first frames are acknowledged', async () => {
-  const burstBytes = 300_000;
+  const burstBytes = 600_000;
   const deputy = await LoneDeputy.start(sockets, 'in', ['pipe', 'ignore', 'ignore']);
   started.push(deputy);
   let receivedBytes = 0;

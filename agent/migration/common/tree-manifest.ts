@@ -22,7 +22,7 @@ import type { HeldIdentity } from '../preflight/replaced-files';
 const STORE_DIRECTORY = 'tree'; // a subdirectory of a checkpoint is never sent or received as an image
 const DESCRIPTION_FILE = 'description.json';
 const STREAMS_FILE = 'streams';
-// Enough for the maximum number of streams, with full buffers in both directions.
+// Enough for the maximum number of streams, each with a full window in one direction.
 const MAX_STREAMS_BYTES = 96 << 20;
 // A shim sends at most one frame per 400 kB, plus a few for each of its 64 channels (native/shim/channel-ends.c).
 const MAX_STREAMS_FRAMES = 1024;

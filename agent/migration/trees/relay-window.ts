@@ -4,9 +4,8 @@ import { mayQueueGrow } from '../../cluster/rpc/heap-guard';
 import type { FramedSocket } from '../../platform/native/framed-socket';
 import { FRAME, routeOf, type Frame, type ReceivedFrame } from '../../platform/native/frames';
 
-// Twice WINDOW_BYTES of native/streams/channel.h, because a queued frame also keeps its neighbors in memory.
-const BYTES_PER_CHANNEL = 1 << 20;
-const BASE_BYTES = 4 << 20;
+const BYTES_PER_CHANNEL = 1 << 20; // WINDOW_BYTES of native/streams/channel.h
+const BASE_BYTES = 4 << 20; // a queued frame also keeps its neighbors in memory
 const PIECE_OVERHEAD_BYTES = 256; // the objects that represent a queued write
 
 /** The frames that a shim sends, with the number of payload bytes that the agent reads. */

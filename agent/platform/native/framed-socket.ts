@@ -9,7 +9,7 @@ import { Throttle, type TimeBudget } from '../daemon/throttle';
 
 // `send` signals backpressure above this many buffered bytes. The value is far above the socket's own
 // high-water mark, so that a sender is not paused and resumed for every frame.
-const HIGH_WATER_BYTES = 1 << 18;
+const HIGH_WATER_BYTES = 1 << 20;
 // Bounds the frames of `send` that a stopped or hostile peer leaves unread. Far above the largest burst, which
 // is the description of a program for a remote exec.
 const MAX_UNSENT_BYTES = 32 << 20;
