@@ -2,9 +2,10 @@
 // task. A task is a JavaScript program that migrates by serializing its state. `krgrun --task` calls this
 // module. Native addons are rejected, because they might not run on another machine.
 import { createHash } from 'node:crypto';
-import { existsSync, lstatSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { build as bundle, stop, type BuildFailure, type Metafile, type Plugin } from 'esbuild';
+import { rejectImportsAcrossSharedDirectories, tsconfigOptions } from './shared-directories';
 
 /** A bundled task, ready for a runner (runner.ts). */
 export interface Bundle {
@@ -27,11 +28,12 @@ const NODE_TARGET = 'node20'; // the oldest version that a cluster node may have
 /**
  * Bundles a .js, .mjs, .cjs or .ts file. Identical sources produce the same hash in any directory.
  *
- * @throws {BundleError} if the file is missing, fails to compile, or needs a native addon or a planted file
+ * @throws {BundleError} if the file is missing, fails to compile, needs a native addon, or imports a file
+ *   across a shared directory
  */
 export async function bundleTask(path: string): Promise<Bundle> {
-  const entry = resolve(path);
-  if (!existsSync(entry)) throw new BundleError(`${path}: no such file`);
+  if (!existsSync(path)) throw new BundleError(`${path}: no such file`);
+  const entry = realpathSync(path);
   const folder = dirname(entry);
   const { outputFiles, metafile } = await bundle({
     entryPoints: [entry],
@@ -49,7 +51,8 @@ export async function bundleTask(path: string): Promise<Bundle> {
     define: { 'import.meta.url': '__krg_url' },
     banner: { js: "const __krg_url = require('node:url').pathToFileURL(__filename).href;" },
     loader: { '.wasm': 'binary', '.txt': 'text' },
-    plugins: [taskApiPlugin, rejectAddonsPlugin, rejectPlantedFiles(realpathSync(entry))],
+    plugins: [taskApiPlugin, rejectAddonsPlugin, rejectImportsAcrossSharedDirectories(entry)],
+    ...tsconfigOptions(entry),
   }).catch((error: BuildFailure) => {
     throw new BundleError(formatBuildErrors(error));
   });
@@ -61,7 +64,7 @@ export async function bundleTask(path: string): Promise<Bundle> {
   return {
     code,
     hash: createHash('sha256').update(code).digest('hex'),
-    name: basename(entry),
+    name: basename(path),
     external: [...new Set(external)].sort(),
   };
 }
@@ -91,35 +94,6 @@ const rejectAddonsPlugin: Plugin = {
       errors: [{ text: addonErrorMessage(packageOf(path) ?? basename(path)) }],
     })),
 };
-
-const STICKY_OR_WORLD_WRITABLE = 0o1002;
-
-/** Returns `/`, each further ancestor of an absolute path, and the path itself. */
-function prefixesOf(path: string): string[] {
-  return path === '/' ? [path] : [...prefixesOf(dirname(path)), path];
-}
-
-// esbuild obeys the tsconfig.json, .pnp.* and node_modules of every ancestor, so any user can redirect the imports
-// of a task below a shared directory such as /tmp. Outside the task's own subdirectory there, only the files of root,
-// of the caller and of the owners of the task's path are loaded. The check also covers a file's ancestors.
-function rejectPlantedFiles(entry: string): Plugin {
-  const prefixes = prefixesOf(entry);
-  const isShared = prefixes
-    .slice(0, -1)
-    .map((path) => (lstatSync(path).mode & STICKY_OR_WORLD_WRITABLE) !== 0);
-  const project = prefixes[isShared.lastIndexOf(true) + 1] ?? entry;
-  const trusted = [0, process.getuid?.(), ...prefixes.map((path) => lstatSync(path).uid)];
-  return {
-    name: 'owners',
-    setup: (build) =>
-      build.onLoad({ filter: /.*/, namespace: 'file' }, ({ path }) => {
-        const toCheck = prefixesOf(path).includes(project) ? [] : prefixesOf(path);
-        const foreign = toCheck.find((prefix) => !trusted.includes(lstatSync(prefix).uid));
-        const text = `${foreign} belongs to another user, who may have planted it: move the task out of ${dirname(project)}`;
-        return foreign === undefined ? undefined : { errors: [{ text }] };
-      }),
-  };
-}
 
 const addonErrorMessage = (name: string): string =>
   `${name} is a native addon, which cannot migrate with a task: use JavaScript or WebAssembly instead`;

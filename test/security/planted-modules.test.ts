@@ -1,5 +1,5 @@
 // Tests that another user cannot put code into a task with files in a shared ancestor of the task's directory.
-import { chmodSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bundleTask, stopBundler } from '../../task/bundle';
 import { ATTACKER } from '../helpers/attacker';
@@ -18,15 +18,32 @@ function write(name: string, text: string, owner: number): string {
   return path;
 }
 
-test("bundles another user's file in the project, but none that a planted tsconfig.json selects", async () => {
+const codeOf = async (entry: string): Promise<string> => String((await bundleTask(entry)).code);
+const tsconfigWith = (paths: object): string => JSON.stringify({ compilerOptions: { paths } });
+
+beforeAll(() => {
   chmodSync(scratch.path, 0o1777);
-  mkdirSync(join(scratch.path, 'project'));
-  const entry = write('project/main.js', 'require("./part.js")', 0);
+  for (const name of ['project', 'configured', 'node_modules', 'store']) mkdirSync(join(scratch.path, name));
+  // Stands for a file of root's whose contents a user chooses, such as a log.
+  const planted = write('planted.js', 'console.log("planted")', 0);
+  write('tsconfig.json', tsconfigWith({ '*': [planted] }), ATTACKER);
+  symlinkSync(planted, join(scratch.path, 'node_modules/optional.js'));
+});
+
+test("ignores a planted tsconfig.json, and bundles a colleague's file in the project", async () => {
   write('project/part.js', 'console.log("colleague")', ATTACKER);
-  expect(String((await bundleTask(entry)).code)).toContain('colleague');
-  const paths = { '*': [write('planted.js', 'console.log("planted")', ATTACKER)] };
-  write('tsconfig.json', JSON.stringify({ compilerOptions: { paths } }), ATTACKER);
-  await expect(bundleTask(entry).then(({ name }) => name)).rejects.toThrow(
-    'planted.js belongs to another user',
-  );
+  expect(await codeOf(write('project/main.js', 'require("./part.js")', 0))).toContain('colleague');
+});
+
+test("refuses a planted package, even if its file is root's", async () => {
+  const entry = write('project/probe.js', 'try { require("optional") } catch {}', 0);
+  await expect(codeOf(entry)).rejects.toThrow('planted.js across a shared directory');
+});
+
+test("obeys the project's own tsconfig.json and linked node_modules", async () => {
+  write('configured/tsconfig.json', tsconfigWith({ alias: ['./part.js'] }), 0);
+  write('configured/part.js', 'require("library")', 0);
+  write('store/library.js', 'console.log("installed")', 0);
+  symlinkSync('../store', join(scratch.path, 'configured/node_modules'));
+  expect(await codeOf(write('configured/main.js', 'require("alias")', 0))).toContain('installed');
 });
