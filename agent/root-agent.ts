@@ -48,6 +48,7 @@ import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
 import { loadInterfaceList } from './platform/linux/local-addresses';
 import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
+import { guardTlsInput } from './cluster/rpc/tls-input-guard';
 import { loadCertificateFilter } from './platform/native/certificate-filter';
 import { startLingerBreaker } from './platform/native/linger-breaker';
 import { Dispatcher, endpointDirectory } from './platform/native/dispatcher';
@@ -165,6 +166,7 @@ export async function startRootAgent(
   extendStopTimeout: (ms: number) => void,
 ): Promise<() => Promise<void>> {
   loadCertificateFilter(nativeDirectory); // before the first TLS context
+  guardTlsInput();
   loadInterfaceList(nativeDirectory);
   startLingerBreaker(nativeDirectory);
   const node = await openNode(liveConfig.config, nativeDirectory);

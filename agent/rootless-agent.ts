@@ -4,6 +4,7 @@
 import { chmodSync, mkdirSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { guardTlsInput } from './cluster/rpc/tls-input-guard';
 import { tryLoadCertificateFilter } from './platform/native/certificate-filter';
 import {
   loadPackageDefinition,
@@ -96,6 +97,7 @@ export async function startRootlessAgent(
   chmodSync(run, 0o700); // anyone who can reach the socket can run programs as this user
   acquireInstanceLock(run);
   const filterError = tryLoadCertificateFilter(nativeDirectory); // before the first TLS context
+  guardTlsInput();
   const context = createClusterContext(config);
   const { journal, peers, gossip, log } = context;
   if (filterError !== undefined)

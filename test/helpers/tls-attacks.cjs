@@ -10,6 +10,7 @@ const { Duplex } = require('node:stream');
 const tls = require('node:tls');
 const { FrameFilter } = require('../../dist/agent/cluster/rpc/frame-filter');
 const { createTlsServer } = require('../../dist/agent/cluster/rpc/handshake-limiter');
+const { guardTlsInput } = require('../../dist/agent/cluster/rpc/tls-input-guard');
 const { loadCertificateFilter } = require('../../dist/agent/platform/native/certificate-filter');
 
 const CONNECTIONS = 30;
@@ -18,6 +19,7 @@ const RECORD_HEADER_BYTES = 5;
 const WINDOW_UPDATE = Buffer.from('00000408000000000000000001', 'hex');
 
 loadCertificateFilter(path.join(__dirname, '../../native/build'));
+guardTlsInput();
 const pem = readFileSync(0);
 const server = createTlsServer({ cert: pem, key: pem });
 const address = () => ({ host: '127.0.0.1', port: server.address().port, rejectUnauthorized: false });
@@ -61,6 +63,21 @@ const ATTACKS = {
       .once('data', ([type]) => report(type === HANDSHAKE_RECORD ? 'accepted' : 'rejected'))
       .once('end', () => report('rejected'))
       .write(Buffer.concat(records));
+  },
+
+  // A proxy forwards the server's close_notify, but sends zeros instead of the end of the TCP stream.
+  async floodAfterClose() {
+    server.on('secureConnection', (socket) => socket.end());
+    const proxy = net.createServer((client) => {
+      const upstream = net.connect(address());
+      client.on('error', () => {}).pipe(upstream);
+      upstream.pipe(client, { end: false });
+      upstream.on('end', () => client.write(Buffer.alloc(256 << 20), (error) => error || report('buffered')));
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    tls
+      .connect({ ...address(), port: proxy.address().port, allowHalfOpen: true })
+      .on('error', ({ message }) => report(message));
   },
 
   async handshakeBurst() {

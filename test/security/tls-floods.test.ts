@@ -10,14 +10,29 @@ import { scratchDirectory } from '../helpers/scratch';
 const KEY_UPDATE = `mkfifo /run/input; exec 3<>/run/input; echo k >&3
   openssl s_client -connect "$(hostname -I | cut -d' ' -f1):7701" -alpn h2 <&3 2>&1`;
 
+// OpenSSL has no message for the alert 255.
+const FLOOD_AFTER_ALERT = `import socket, ssl, sys
+output = ssl.MemoryBIO()
+try: ssl._create_unverified_context().wrap_bio(ssl.MemoryBIO(), output).do_handshake()
+except ssl.SSLWantReadError: pass
+link = socket.create_connection((sys.argv[1], 7700))
+link.sendall(output.read())
+assert link.recv(65536)
+link.sendall(bytes([21, 3, 3, 0, 2, 1, 255]))
+try:
+    for _ in range(256): link.sendall(bytes(1 << 20))
+except ConnectionError: print('closed')`;
+
 test(
-  'the join port closes a connection that updates its keys',
+  'an agent closes a connection that updates its keys, or that keeps sending after an alert',
   () =>
     withLab({ nodes: 1, bare: true }, async (lab) => {
       await lab.output('n1', ['sh', '-c', 'krgadm init && krgadm token create']);
       const { stdout } = await lab.exec('n1', ['bash', '-c', KEY_UPDATE]);
       expect(stdout).toContain('KEYUPDATE');
       expect(stdout).toContain('alert illegal parameter');
+      const flood = ['sh', '-c', 'python3 -c "$0" $(hostname -I)', FLOOD_AFTER_ALERT];
+      expect(await lab.output('n1', flood)).toContain('closed');
     }),
   120_000,
 );
@@ -94,4 +109,8 @@ test('completes a burst of handshakes, but only four in one turn of the event lo
 
 test("delivers all data of a peer's costly connections, but reads few connections in one turn", async () => {
   expect(Number(await attack('costlyData'))).toBeLessThanOrEqual(2);
+});
+
+test('a half-open client closes its connection if the server keeps sending after close_notify', async () => {
+  expect(await attack('floodAfterClose')).toBe('data after the end of TLS');
 });
