@@ -41,7 +41,7 @@ bool tls_link_send(struct tls_link *connection, const void *bytes, size_t size) 
 bool tls_link_receive(struct tls_link *connection, void *bytes, size_t size, int timeout_ms) {
     while (size > 0) {
         /* Unless OpenSSL has buffered data, poll before reading, because usually no data has arrived yet. */
-        if (!SSL_has_pending(connection->session) && !wait_for(connection->fd, POLLIN, timeout_ms))
+        if (!tls_has_input(connection->session) && !wait_for(connection->fd, POLLIN, timeout_ms))
             return false;
         pthread_mutex_lock(&connection->session_lock);
         ssize_t count = tls_read(connection->session, bytes, size);

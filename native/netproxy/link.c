@@ -101,7 +101,7 @@ static bool receive(struct link *link, message_handler *handle) {
         if (!dispatch_messages(link, handle)) return false;
         link->has_unhandled = is_backpressured(link) || reads == MAX_READS_PER_TURN;
         if (link->fd < 0 || link->has_unhandled) return true;
-        if (reads > 0 && SSL_has_pending(link->session) == 0) return true;
+        if (reads > 0 && !tls_has_input(link->session)) return true;
         ssize_t count =
             tls_read(link->session, link->input + link->input_length, INPUT_BYTES - link->input_length);
         if (count <= 0) return count == 0;

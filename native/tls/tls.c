@@ -64,8 +64,6 @@ static SSL_CTX *make_context(bool server) {
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_msg_callback(context, limit_handshake_messages);
-    SSL_CTX_set_read_ahead(context, 1);
-    SSL_CTX_set_default_read_buffer_len(context, READ_AHEAD_BYTES);
     return context;
 }
 
@@ -111,14 +109,20 @@ SSL_CTX *tls_token_context(const unsigned char *token, bool server) {
     return context;
 }
 
+static BIO *buffered_socket(int fd) {
+    BIO *socket_bio = BIO_new_socket(fd, BIO_NOCLOSE), *buffer_bio = BIO_new(BIO_f_buffer());
+    if (socket_bio == NULL || buffer_bio == NULL) kill_self();
+    return BIO_push(buffer_bio, socket_bio);
+}
+
+/* OpenSSL's own read-ahead is slower, because it moves the rest of its buffer before each record. */
 SSL *tls_session(SSL_CTX *context, int fd, bool server) {
     SSL *session = SSL_new(context);
-    BIO *socket_bio = BIO_new_socket(fd, BIO_NOCLOSE), *buffer_bio = BIO_new(BIO_f_buffer());
-    if (session == NULL || socket_bio == NULL || buffer_bio == NULL ||
-        BIO_set_write_buffer_size(buffer_bio, WRITE_BUFFER_BYTES) != 1)
+    BIO *input = buffered_socket(fd), *output = buffered_socket(fd);
+    if (session == NULL || BIO_set_read_buffer_size(input, READ_AHEAD_BYTES) != 1 ||
+        BIO_set_write_buffer_size(output, WRITE_BUFFER_BYTES) != 1)
         kill_self();
-    BIO_up_ref(socket_bio);
-    SSL_set_bio(session, socket_bio, BIO_push(buffer_bio, socket_bio));
+    SSL_set_bio(session, input, output);
     if (server) SSL_set_accept_state(session);
     else SSL_set_connect_state(session);
     return session;
@@ -154,6 +158,10 @@ ssize_t tls_read(SSL *session, void *buffer, size_t size) {
     ERR_clear_error();
     errno = 0;
     return io_result(session, SSL_read(session, buffer, size > INT_MAX ? INT_MAX : (int)size));
+}
+
+bool tls_has_input(const SSL *session) {
+    return SSL_has_pending(session) == 1 || BIO_pending(SSL_get_rbio(session)) > 0;
 }
 
 ssize_t tls_write(SSL *session, const void *buffer, size_t size) {

@@ -45,3 +45,6 @@ int tls_flush(SSL *session);
 
 /* Returns the reason for the last failure of a tls_ function in this thread. */
 const char *tls_last_error(void);
+
+/* Whether the session has buffered input, which poll(2) would not report. */
+bool tls_has_input(const SSL *session);

@@ -65,7 +65,7 @@ int __wrap_tls_flush(SSL *session) {
     return peer_of(session)->is_broken ? -1 : 1;
 }
 
-int __wrap_SSL_has_pending(const SSL *session) {
+bool __wrap_tls_has_input(const SSL *session) {
     return peer_of(session)->wire.length > 0;
 }
 

@@ -25,7 +25,7 @@ int __wrap_tls_flush(SSL *session) {
     return 1;
 }
 
-int __wrap_SSL_has_pending(const SSL *session) {
+bool __wrap_tls_has_input(const SSL *session) {
     return wire.length > 0;
 }
 

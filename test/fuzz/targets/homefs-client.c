@@ -4,7 +4,7 @@
  *
  * Links: homefs
  * Replaces: receive_connection tls_session tls_handshake tls_read tls_write tls_flush
- * Replaces: SSL_has_pending SSL_free deliver_reply queue_invalidation report_fatal
+ * Replaces: tls_has_input SSL_free deliver_reply queue_invalidation report_fatal
  * Covers: homefs/remote/home-link.c homefs/tls-link.c
  */
 #include "homefs/remote/home-link.c"

@@ -5,7 +5,7 @@
  *
  * Links: homefs
  * Replaces: receive_connection tls_session tls_handshake tls_read tls_write tls_flush
- * Replaces: SSL_has_pending SSL_free
+ * Replaces: tls_has_input SSL_free
  * Replaces: allocate_shared reset_worker report_status report_status_text record_change highest_node
  * Covers: homefs/home/server.c homefs/tls-link.c transport/acceptor.c
  */

@@ -3,7 +3,7 @@
  * real sockets in a private network namespace, without the address filter for untrusted nodes.
  *
  * Links: netproxy
- * Replaces: tls_read tls_write tls_flush SSL_has_pending drain_agent_frames report_status
+ * Replaces: tls_read tls_write tls_flush tls_has_input drain_agent_frames report_status
  * Covers: netproxy/link.c netproxy/flows.c netproxy/home/connect.c netproxy/home/ping.c
  * Covers: netproxy/home/ports.c netproxy/home/services.c netproxy/home/socket-migration.c
  * Covers: netproxy/home/flow-pairs.c netproxy/home/port-conflicts.c netproxy/tcp-relay.c

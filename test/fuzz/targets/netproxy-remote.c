@@ -3,7 +3,7 @@
  * first message of the input is a packet from a guest, and the other messages come from the home node.
  *
  * Links: netproxy
- * Replaces: tls_read tls_write tls_flush SSL_has_pending drain_agent_frames report_status
+ * Replaces: tls_read tls_write tls_flush tls_has_input drain_agent_frames report_status
  * Covers: netproxy/link.c netproxy/flows.c netproxy/remote/packets.c netproxy/remote/peer-socket.c
  * Covers: netproxy/remote/remote.c netproxy/remote/services.c netproxy/remote/port-reservations.c
  * Covers: netproxy/remote/guest-ports.c netproxy/remote/addresses.c netproxy/tcp-relay.c
