@@ -748,8 +748,8 @@ export const PROCESS_STATE_REFUSALS = {
   },
   'securebits-unverifiable': {
     kind: 'cannot-move',
-    message: () => 'the process has securebits set, which the agent cannot verify',
-    summary: 'The process has securebits, which the kernel reports only to the process itself.',
+    message: () => 'the process has securebits set, which krg cannot preserve',
+    summary: 'The process has securebits, which krg can neither verify for a launch nor restore for a user.',
     remedy: 'Start the program without securebits.',
   },
   'inspection-failed': {
