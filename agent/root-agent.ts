@@ -284,7 +284,6 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     taskHost,
     tasks: new HomeTasks(
       {
-        config,
         peers,
         localHost: taskHost,
         checkAccount: ({ uid, gid }) => whyAccountRefused(node, { uid, gid, groups: [] }),

@@ -116,7 +116,7 @@ export async function startRootlessAgent(
     memory,
   );
   const tasks = new HomeTasks(
-    { config, peers, localHost: taskHost },
+    { peers, localHost: taskHost },
     journal,
     (spec) => balancer.place(spec),
     memory,

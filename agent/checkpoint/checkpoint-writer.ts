@@ -133,6 +133,9 @@ export interface CheckpointDestination {
   ) => Promise<void>;
 }
 
+/** The fields of a manifest that are determined before the freeze. */
+type ManifestHeader = Pick<Manifest, 'version' | 'userName'>;
+
 interface DumpedTree {
   readonly manifest: Manifest;
   /**
@@ -350,6 +353,7 @@ export class CheckpointWriter {
         { ...NO_DATA_ENDPOINT, target: agent.peers.self.id },
         paths.images,
       );
+      const userName = await reportedUserName(owner.kind === 'user' ? owner.credentials.uid : 0);
       const baseRound = noPrecopyReason === '' ? await destination.linkBaseCheckpoint(paths, owner) : 0;
       const precopyPaths = {
         directory: paths.images,
@@ -363,7 +367,13 @@ export class CheckpointWriter {
       await memory.copyRound();
       await memory.prepareFreeze();
       const freezeStartMs = performance.now();
-      const dumped = await this.dump(tree, { root, owner }, paths.version, memory, destination.snapshotFiles);
+      const dumped = await this.dump(
+        tree,
+        { root, owner },
+        { version: paths.version, userName },
+        memory,
+        destination.snapshotFiles,
+      );
       if (!dumped.ok) return dumped;
       const { manifest, guestManifest } = dumped.value;
       let downtimeMs = 0;
@@ -402,7 +412,7 @@ export class CheckpointWriter {
   private async dump(
     tree: FrozenTree,
     { root, owner }: OwnedTree,
-    version: number,
+    header: ManifestHeader,
     memory: PrecopyHelper,
     snapshotFiles: CheckpointDestination['snapshotFiles'],
   ): Promise<Result<DumpedTree>> {
@@ -462,7 +472,7 @@ export class CheckpointWriter {
     if (refusal !== undefined) return { ok: false, error: refusal };
     await assertWrittenBack(agent, root, facts);
     await agent.failpoints.trigger('checkpoint-dumped');
-    const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
+    const manifest = { ...this.buildManifest(tree, root, facts, header), rootOpened: files.rootOpened };
     const guestManifest = tree.record.isOriginal
       ? undefined
       : await this.describeGuest(tree, root, facts, manifest, streams);
@@ -492,7 +502,12 @@ export class CheckpointWriter {
     return { description, mode: 'copy', lazy: [], streams };
   }
 
-  private buildManifest(tree: FrozenTree, root: NodeProcess, facts: TreeFacts, version: number): Manifest {
+  private buildManifest(
+    tree: FrozenTree,
+    root: NodeProcess,
+    facts: TreeFacts,
+    { version, userName }: ManifestHeader,
+  ): Manifest {
     const { processes, channels, user, terminals } = facts;
     const { peers } = this.agent;
     const uid = user === 'root' ? 0 : user.uid;
@@ -505,7 +520,7 @@ export class CheckpointWriter {
       timeMs: Date.now(),
       node: peers.self.name,
       uid,
-      userName: reportedUserName(uid),
+      userName,
       groupNames: reportedGroupNames(toOwnerFields(user).user),
       ...toOwnerFields(user),
       hardLimits: readHardLimits(processes, toOwner(user)),

@@ -122,6 +122,8 @@ export async function fetchRemoteCheckpoint(
     if (orphanCount > 0) agent.journal.add('note', describeOrphans(pid, orphanCount));
   };
   try {
+    // A failed lookup must not cost the checkpoint of a tree that `request.kill` has already ended.
+    const userName = await ownerNameOf(homeFacts);
     const tree = { pid, generation, migrationId: 0 };
     const { pages, token } = await listenForData(agent, tree, paths.images, capacity.maxBytes);
     const receiver = new ManifestReceiver();
@@ -148,7 +150,7 @@ export async function fetchRemoteCheckpoint(
         homeFacts,
         node,
         paths,
-        { ...baseCheckpoint, transferToken: token, received, owners: await owners },
+        { ...baseCheckpoint, transferToken: token, received, owners: await owners, userName },
         copies,
       );
       if (!accepted.ok) return accepted;
@@ -189,6 +191,11 @@ function fileUserOf(homeFacts: HomeFacts | undefined): ReturnType<typeof userOf>
   return homeFacts?.owner?.kind === 'user' ? homeFacts.owner.credentials : 'root';
 }
 
+async function ownerNameOf(homeFacts: HomeFacts | undefined): Promise<string | undefined> {
+  const user = fileUserOf(homeFacts);
+  return user === 'root' ? undefined : reportedUserName(user.uid);
+}
+
 function originOf(node: string, homeFacts: HomeFacts | undefined): CheckpointOrigin {
   return { node, owner: homeFacts?.owner, taintedBy: homeFacts?.taint?.node };
 }
@@ -219,6 +226,8 @@ async function copyReadWriteFiles(
 interface ReceivedCheckpoint extends BaseCheckpoint {
   readonly received: TreeManifest;
   readonly owners?: PathOwners;
+  /** Undefined for a tree of root's, which can have become any user's. */
+  readonly userName?: string | undefined;
 }
 
 /**
@@ -231,7 +240,7 @@ export async function acceptCheckpoint(
   homeFacts: HomeFacts | undefined,
   node: number,
   paths: CheckpointPaths,
-  { round, transferToken, received, owners }: ReceivedCheckpoint,
+  { round, transferToken, received, owners, userName }: ReceivedCheckpoint,
   copies?: Pick<JobFileSnapshotter, 'addToCheckpoint'>,
 ): Promise<Result<{ readonly description: TreeDescription__Output; readonly manifest: Manifest }>> {
   if (homeFacts === undefined) return refuse('process-exited', { pid });
@@ -240,7 +249,7 @@ export async function acceptCheckpoint(
   if (!checked.ok) return checked;
   const description = checked.value;
   const manifest = {
-    ...buildManifest(description, paths.version, agent.peers.name(node)),
+    ...(await buildManifest(description, paths.version, agent.peers.name(node), userName)),
     transferToken,
     taintedBy: homeFacts.taint?.node,
     ...(homeFacts.taint === undefined ? {} : NO_RESTART_FIELDS),
@@ -363,7 +372,12 @@ function checkDescription(
   }
 }
 
-function buildManifest(description: TreeDescription__Output, version: number, node: string): Manifest {
+async function buildManifest(
+  description: TreeDescription__Output,
+  version: number,
+  node: string,
+  userName: string | undefined,
+): Promise<Manifest> {
   const { processes, channels, sockets, user, terminals, clocks, criuVersion } = description;
   const { isRoot, hardLimits, scheduling } = description;
   const [root] = processes;
@@ -378,7 +392,7 @@ function buildManifest(description: TreeDescription__Output, version: number, no
     timeMs: Date.now(),
     node,
     uid,
-    userName: reportedUserName(uid),
+    userName: userName ?? (await reportedUserName(uid)),
     groupNames: reportedGroupNames(user),
     ...{ user, isRoot, hardLimits, scheduling },
     ledTerminal: (terminals?.sessionLeaders.length ?? 0) > 0,

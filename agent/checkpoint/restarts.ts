@@ -65,7 +65,7 @@ import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
 import { readStat } from '../platform/linux/proc/proc';
 import { anyUserRef, hasPid } from '../platform/linux/proc/process-ref';
 import { whyAccountRefused } from '../platform/native/account-check';
-import { userMismatchReason } from '../platform/linux/user-names';
+import { whyOtherAccount } from '../platform/linux/user-names';
 import { toRefusalMessage } from '../cluster/rpc/peer-client';
 
 const CALLER_FD = 3; // the descriptor of the connection to the user's process
@@ -285,8 +285,8 @@ export class Restarts {
         kind: 'failed',
       };
     const userMismatch =
-      userMismatchReason(uid, userName) ??
-      (user === null ? undefined : await whyAccountRefused(this.agent, user, groupNames, true));
+      (await whyOtherAccount(uid, userName)) ??
+      (user === null ? undefined : await whyAccountRefused(this.agent, user, groupNames));
     if (userMismatch !== undefined) return { ...userMismatch, kind: 'not-permitted' };
     return isOlderVersion(installedVersion, checkpointVersion)
       ? refusal('checkpoint-from-newer-criu', { checkpointVersion, node: peers.self.name, installedVersion })

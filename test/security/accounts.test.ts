@@ -189,9 +189,8 @@ test.each([
   await expectRefusedOnN2(name, `${kind} ${id} is a subordinate ID`);
 });
 
-test("does not let a visitor's task pass for a user of a directory service", async () => {
+test("does not let a visitor's task pass for a user without an account", async () => {
   const UID = 2111;
-  // Like a user of a directory service, this user is in no /etc/passwd.
   const asUnnamed = ['setpriv', `--reuid=${UID}`, `--regid=${UID}`, '--clear-groups'];
   await lab.output('n3', [...asUnnamed, 'krgrun', '--node', 'n2', 'true'], { cwd: '/' });
   await asRoot('n1', `groupadd -g ${UID} frank; useradd -u ${UID} -g ${UID} frank`);
@@ -229,3 +228,58 @@ if (!HAS_USERDB) console.warn('krg-skip-ok: this machine has no nss-systemd');
     expect(stdout).toContain('GID 2991 is krg-staff on this node');
   },
 );
+
+(HAS_USERDB ? describe : describe['skip'])('accounts outside /etc/passwd', () => {
+  const addAccount = (node: string, name: string, id: number): Promise<string> =>
+    asRoot(
+      node,
+      `mkdir -p /etc/userdb; cd /etc/userdb
+      echo '${JSON.stringify({ userName: name, uid: id, gid: id })}' >${name}.user
+      echo '${JSON.stringify({ groupName: name, gid: id })}' >${name}.group
+      for kind in user group; do ln -s ${name}.$kind ${id}.$kind; done`,
+    );
+
+  beforeAll(async () => {
+    await addAccount('n1', 'ida', 2120);
+    await addAccount('n2', 'jan', 2120);
+    await addAccount('n3', 'ida', 2120);
+  });
+
+  test('are different users if their names differ', async () => {
+    await expectRefusedOnN2('ida', 'uid-mismatch]');
+    const line = `krgkill -CONT ${await startSleeper('ida')}`;
+    expect(await lab.exec('n2', login('jan', line), { cwd: '/' })).toMatchObject(
+      refusedWith('UID 2120 is ida on this node but jan'),
+    );
+  });
+
+  test('are one user if their names are equal', async () => {
+    const pid = await startSleeper('ida');
+    const line = `krgrun --node n3 --task ${TASK} && checkpoint ${pid} && migrate ${pid} n3 &&
+      checkpoint ${pid} && krgrun --node n3 krgkill ${pid}`;
+    expect(await asUser('ida', line)).toMatchObject({ code: 0 });
+    const names = await asRoot(
+      'n1',
+      `grep -rIhoE '"userName": ?"ida"' /run/krg/lib --include=checkpoint.json`,
+    );
+    expect(names.trim().split('\n')).toHaveLength(2);
+  });
+
+  test('do not match a UID without an account', async () => {
+    await addAccount('n2', 'kim', 2121);
+    const command = 'setpriv --reuid=2121 --regid=2121 --clear-groups krgrun --node n2 true'.split(' ');
+    expect(await lab.exec('n1', command, { cwd: '/' })).toMatchObject(refusedWith('[uid-mismatch]'));
+  });
+
+  test('do not lend a new group to an older checkpoint with the same GID', async () => {
+    const sleeper = ['bash', '-c', 'echo $$; exec sleep 600 &>/dev/null </dev/null'];
+    const run = lab.spawn('n1', ['setpriv', '--reuid=ida', '--regid=ida', '--groups=2122', ...sleeper], {
+      cwd: '/',
+    });
+    const [, pid] = await run.waitForOutput(/^(\d+)\n/);
+    await asRoot('n1', `checkpoint ${pid}; kill -9 ${pid}`);
+    await addAccount('n1', 'lea', 2122);
+    const restarted = await lab.exec('n1', ['timeout', '10', 'restart', `${pid}`]);
+    expect(restarted).toMatchObject(refusedWith('[gid-mismatch]'));
+  });
+});

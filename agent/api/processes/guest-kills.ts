@@ -91,7 +91,7 @@ export class GuestKills {
     const { outerPid } = caller;
     const isWaiting = (): boolean =>
       isAwaited() && (readStat(outerPid)?.startTicks ?? Infinity) <= call.callTicks;
-    const actor = { uid, gid: NOBODY_GID, pid, userName: this.callers.userNameOf(uid) };
+    const actor = { uid, gid: NOBODY_GID, pid, userName: await this.callers.userNameOf(uid) };
     const send = (number: number): Promise<Outcome> =>
       this.requestMutex.runExclusive(uid * (MAX_NODE + 1) + route.node, async () =>
         isWaiting() ? this.send(route.node, target, number, actor) : EIO,

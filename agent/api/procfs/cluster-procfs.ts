@@ -39,7 +39,10 @@ export class ClusterProcfs {
     callers: CallerCheck,
   ) {
     this.source = new ViewSource(agent, listing);
-    this.server = new ViewServer(new ClusterView(agent, this.source), callers);
+    this.server = new ViewServer(
+      new ClusterView(agent, this.source, (uid) => callers.userNameOf(uid)),
+      callers,
+    );
   }
 
   /** Mounts /run/krg/proc. */

@@ -32,7 +32,7 @@ const NO_READER = { uid: -1, gid: -1 }; // owns no process
 const EACCES = 13;
 const EHOSTUNREACH = 113;
 
-type Reader = Pick<Caller, 'uid' | 'gid' | 'userName'>;
+type Reader = Pick<Caller, 'uid' | 'gid'>;
 
 interface CachedView {
   readonly nodeView: NodeView;
@@ -56,6 +56,7 @@ export class ClusterView {
   constructor(
     private readonly agent: Pick<ClusterContext, 'peers'>,
     private readonly source: ViewSource,
+    private readonly userNameOf: (uid: number) => Promise<string>,
   ) {
     agent.peers.on('removed', ({ id }) => this.lastViews.delete(id));
   }
@@ -67,7 +68,7 @@ export class ClusterView {
    */
   snapshot(requestedKinds: readonly string[], reader: Reader): Promise<Buffer> {
     const kinds = permittedKinds(reader, requestedKinds);
-    const shareKey = `${includesPrivateFiles(kinds) ? `${reader.uid}:${reader.gid}:${reader.userName}` : 'all'} ${[...kinds].sort().join(',')}`;
+    const shareKey = `${includesPrivateFiles(kinds) ? `${reader.uid}:${reader.gid}` : 'all'} ${[...kinds].sort().join(',')}`;
     if (this.queuedSnapshot?.kinds === shareKey) return this.queuedSnapshot.pendingView;
     const pendingView = this.currentSnapshot.then(() => {
       this.queuedSnapshot = undefined;
@@ -111,12 +112,14 @@ export class ClusterView {
     );
   }
 
-  /** Returns whether the reader's UID denotes the same user on a node. False if the node does not reply. */
-  async isSameUserOn(node: number, { uid, gid, userName = '' }: Reader): Promise<boolean> {
+  /** Returns whether the reader's UID denotes the same user on a node. False if a lookup or the call fails. */
+  async isSameUserOn(node: number, { uid, gid }: Reader): Promise<boolean> {
     const { peers } = this.agent;
     if (uid === 0 || node === peers.self.id) return true;
     if (!peers.nodes.some(({ id }) => id === node)) return false;
     const timeoutMs = this.unresponsiveNodes.has(node) ? UNRESPONSIVE_TIMEOUT_MS : VIEW_TIMEOUT_MS;
+    const userName = await this.userNameOf(uid).catch(() => undefined);
+    if (userName === undefined) return false;
     const actor = { uid, gid, userName };
     return refusalOfResult(await peers.call(node, 'CheckActor', { actor }, timeoutMs)) === undefined;
   }

@@ -27,7 +27,7 @@ const { EACCES } = constants.errno;
 export class ViewServer {
   constructor(
     private readonly cluster: ClusterView,
-    private readonly callers: Pick<CallerCheck, 'mayRead' | 'userNameOf'>,
+    private readonly callers: Pick<CallerCheck, 'mayRead'>,
   ) {}
 
   /** Rejects a connection by closing it. The client sees only that no reply arrives. */
@@ -90,12 +90,10 @@ export class ViewServer {
   // Tells root's krg-procfs whether a thread may read the process data in /run/krg/proc.
   private async mayRead({ tid: pid, uid, node }: ViewReader, caller: LocalCaller): Promise<boolean> {
     const access = node === 0 ? 'list' : 'inspect';
-    const isSameUser = (): Promise<boolean> =>
-      this.cluster.isSameUserOn(node, { uid, gid: 0, userName: this.callers.userNameOf(uid) });
     return (
       caller.uid === 0 &&
       (await this.callers.mayRead(pid, uid, access)) &&
-      (access === 'list' || (await isSameUser()))
+      (access === 'list' || (await this.cluster.isSameUserOn(node, { uid, gid: 0 })))
     );
   }
 }

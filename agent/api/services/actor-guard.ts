@@ -64,7 +64,9 @@ async function whyActorRefused(
   name: string,
 ): Promise<Refusal | undefined> {
   const reason = await whyOtherUser(config, uid, name);
-  return reason ?? (userNameOf(config, uid) === UNKNOWN_USER_NAME ? whyNotListed(config, uid) : undefined);
+  return (
+    reason ?? ((await userNameOf(config, uid)) === UNKNOWN_USER_NAME ? whyNotListed(config, uid) : undefined)
+  );
 }
 
 // Each reply type has one of these fields. Serialization drops the others.

@@ -20,6 +20,7 @@ export function guardCaller({ service, handlers }: ServiceBinding, caller: Local
         void (call.cancelled || (refuseCall(error) as Handler)(call, callback));
       caller
         .whyDenied(accessNeededFor(method, call.request))
+        .then((reason) => reason ?? caller.refreshUserName?.())
         .then((reason) => {
           if (reason !== undefined) fail({ code: status.PERMISSION_DENIED, details: formatRefusal(reason) });
           else if (!call.cancelled) handle(call, callback);

@@ -100,7 +100,13 @@ function handlers(
   caller: Caller,
   disconnected: Promise<void>,
 ): LocalHandlers {
-  const actor = actorOf(caller);
+  const actor = {
+    ...actorOf(caller),
+    // The name is looked up before each call, and is not known yet.
+    get userName(): string {
+      return caller.userName ?? '';
+    },
+  };
   return {
     ListProcesses: unary((request) => requests.clusterProcesses(request)),
     Migrate: unary((request) => migrations.migrate({ ...request, actor })),

@@ -2,8 +2,7 @@
 // unattended programs, as cron does, and finds out which groups the user still has.
 import { ok, refuse, type Result, type UserCredentials__Output } from '../../../proto';
 import { lookUpAccount } from '../../platform/native/account-check';
-
-const NO_ACCOUNT_NAME = '-'; // a checkpoint's user name if the UID had no local account
+import { UNKNOWN_USER_NAME } from '../../platform/linux/user-names';
 
 /**
  * Returns the checkpoint's credentials without the groups that the user has since left. Refuses if the
@@ -17,10 +16,9 @@ export async function revalidateCredentials(
 ): Promise<Result<UserCredentials__Output>> {
   const { uid, gid } = user;
   const { name, denial, memberships: groups } = await lookUpAccount(nativeDirectory, uid);
-  if (name === undefined && recordedName === NO_ACCOUNT_NAME) return ok(user); // no name then or now
+  if (name === undefined && recordedName === UNKNOWN_USER_NAME) return ok(user); // no name then or now
   if (name === undefined) return refuse('job-account-removed', { name: recordedName });
-  if (recordedName !== NO_ACCOUNT_NAME && name !== recordedName)
-    return refuse('job-account-changed', { uid, recordedName, name });
+  if (name !== recordedName) return refuse('job-account-changed', { uid, recordedName, name });
   if (denial !== undefined) return refuse('job-account-invalid', { name, error: denial });
   return groups.has(gid)
     ? ok({ ...user, groups: user.groups.filter((group) => groups.has(group)) })

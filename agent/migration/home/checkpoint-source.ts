@@ -14,7 +14,6 @@ import {
 } from '../../platform/daemon/record-store';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import type { FileUser } from '../../platform/linux/proc/credentials';
-import { userNameOf } from '../../platform/linux/visiting-users';
 import { pagesId } from '../../platform/native/native-link';
 import type { PagesLink } from '../../platform/native/pages-link';
 import type { AgentContext } from '../../context';
@@ -79,11 +78,7 @@ export class CheckpointSource implements MigrationSource {
     // Fence before the Prepare RPC to the target. Otherwise the failed node, if it came back as the target,
     // would be given its old file server.
     await this.fenceAndRollBackFiles(userOf(description));
-    const processes = description.processes.map((process) => ({
-      ...process,
-      userName: userNameOf(this.agent.config, process.uid),
-    }));
-    return { ...description, tree: this.plan.before, processes };
+    return { ...description, tree: this.plan.before };
   }
 
   private readDescription(): TreeDescription__Output {

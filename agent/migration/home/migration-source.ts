@@ -16,7 +16,6 @@ import { isUserListed } from '../../platform/linux/account-names';
 import type { StreamPosition } from '../../platform/daemon/record-store';
 import { applyHomeRecord } from '../common/sanitize-description';
 import type { AgentContext } from '../../context';
-import { userNameOf } from '../../platform/linux/visiting-users';
 import type { OwnerFields } from '../../../proto/owner';
 
 const RPC_TIMEOUT_MS = 5_000;
@@ -57,13 +56,13 @@ export interface MigrationSource {
 }
 
 /**
- * Unwraps the reply of node `source` to Describe, and adds the user names from this home node. The home
- * node's record of the tree `pid` bounds the credentials and limits.
+ * Unwraps the reply of node `source` to Describe. The home node's record of the tree `pid` bounds the
+ * credentials and limits.
  *
  * @throws {RefusalError} if the tree cannot migrate
  */
 export function readDescription(
-  { config, remoteTrees, peers }: Pick<AgentContext, 'config' | 'remoteTrees' | 'peers'>,
+  { remoteTrees, peers }: Pick<AgentContext, 'remoteTrees' | 'peers'>,
   pid: number,
   source: number,
   reply: Result<DescribeReply__Output>,
@@ -73,13 +72,7 @@ export function readDescription(
   const record = remoteTrees.get(pid)?.record;
   // Only a tree that has never left this node has no record.
   if (record === undefined && source !== peers.self.id) throw new RefusalError(refusal('owner-unknown'));
-  const sanitized =
-    record === undefined ? description : applyHomeRecord(description, record, peers.isTrusted(source));
-  const processes = sanitized.processes.map((process) => ({
-    ...process,
-    userName: userNameOf(config, process.uid),
-  }));
-  return { ...sanitized, processes };
+  return record === undefined ? description : applyHomeRecord(description, record, peers.isTrusted(source));
 }
 
 /** Returns why the described tree is not at a safe point, or undefined if it is. */

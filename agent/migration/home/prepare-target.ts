@@ -18,6 +18,7 @@ import { unwrapReply } from '../../cluster/rpc/peer-client';
 import { reportedGroupNames } from '../../platform/linux/user-names';
 import { diskFullReason } from '../../platform/daemon/private-directory';
 import type { NodeLocalResources, Taint } from '../../platform/daemon/record-store';
+import { userNameOf } from '../../platform/linux/visiting-users';
 import { isUserListed, isUserListedNow } from '../../platform/linux/account-names';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import { describeSocket } from '../../platform/linux/sockets';
@@ -68,7 +69,7 @@ export async function prepareTarget(
   unnamed: PrepareRequest,
 ): Promise<PreparedTarget> {
   const { peers } = agent;
-  const request = withGroupNames(unnamed);
+  const request = await withNames(agent, target, unnamed);
   const capacityError = diskFullReason(agent.config.paths);
   if (capacityError !== undefined)
     throw new RefusalError(
@@ -109,11 +110,23 @@ export async function awaitCurrentFiles(
     );
 }
 
-// Adds this node's names for the tree's groups, which the target compares with its own.
-function withGroupNames(request: PrepareRequest): PrepareRequest {
+// Adds this node's names for the tree's users and groups, which the target compares with its own. A return to
+// this node needs no user names, and so works while the directory service is down.
+async function withNames(
+  { config, peers }: HomeContext,
+  target: ClusterNode,
+  request: PrepareRequest,
+): Promise<PrepareRequest> {
+  const { description } = request;
+  const processes = await Promise.all(
+    (description?.processes ?? []).map(async (process) => ({
+      ...process,
+      userName: target.id === peers.self.id ? '' : await userNameOf(config, process.uid ?? 0),
+    })),
+  );
   return {
     ...request,
-    description: { ...request.description, groupNames: reportedGroupNames(request.description?.user) },
+    description: { ...description, processes, groupNames: reportedGroupNames(description?.user) },
   };
 }
 
@@ -283,7 +296,12 @@ export async function considerTarget(
         confined: taint !== undefined,
       };
   const reply = unwrapReply(
-    await peers.call(target.id, 'CheckTarget', { ...withGroupNames(request), files }, CONSIDER_TIMEOUT_MS),
+    await peers.call(
+      target.id,
+      'CheckTarget',
+      { ...(await withNames(agent, target, request)), files },
+      CONSIDER_TIMEOUT_MS,
+    ),
   );
   if (!reply.needsHomeFiles) return { files: null, homeNetwork: false };
   const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);

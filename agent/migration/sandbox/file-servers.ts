@@ -377,8 +377,8 @@ export class FileServers {
       return refuse('files-not-exported-to-untrusted');
     const home = this.home.peers.self.id;
     const files = { ...(await this.describe()), home };
-    const userName = userNameOf(this.home.config, Number.parseInt(sourceServer.user));
-    if (target === home) return ok({ files, userName });
+    if (target === home) return ok({ files, userName: '' });
+    const userName = await userNameOf(this.home.config, Number.parseInt(sourceServer.user));
     const server = await this.serverFor({
       target,
       user: sourceServer.user,

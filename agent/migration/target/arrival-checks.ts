@@ -31,7 +31,7 @@ import { readMemory } from '../../platform/linux/proc/machine';
 import { PF_EXITING } from '../../platform/linux/proc/proc';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import { whyAccountRefused } from '../../platform/native/account-check';
-import { userMismatchReason } from '../../platform/linux/user-names';
+import { whyOtherAccount } from '../../platform/linux/user-names';
 import { claimUid } from '../../platform/linux/visiting-users';
 import { isMappedId } from '../../platform/linux/mapped-users';
 
@@ -48,7 +48,7 @@ export async function checkArrival(
   tree: TreeDescription__Output,
 ): Promise<Refusal | undefined> {
   const criuObstacle = await criuMismatchReason(agent.criuHealth, tree.criuVersion);
-  const userObstacle = userMismatchRefusal(tree) ?? (await accountRefusal(agent, tree));
+  const userObstacle = (await userMismatchRefusal(tree)) ?? (await accountRefusal(agent, tree));
   await waitForPids(agent.table, tree);
   const conflicting = tree.processes.find((process) => agent.table.isGuestPidTaken(process.pid));
   if (conflicting !== undefined && isGuestRangePid(conflicting.pid, agent.peers.self.id))
@@ -119,10 +119,9 @@ async function accountRefusal(
         claimUid(agent.config, user.uid, processes[0]?.userName ?? ''));
 }
 
-function userMismatchRefusal({ processes }: TreeDescription__Output): Refusal | undefined {
-  return processes
-    .map(({ uid, userName }) => userMismatchReason(uid, userName))
-    .find((reason) => reason !== undefined);
+async function userMismatchRefusal({ processes }: TreeDescription__Output): Promise<Refusal | undefined> {
+  const reasons = await Promise.all(processes.map(({ uid, userName }) => whyOtherAccount(uid, userName)));
+  return reasons.find((reason) => reason !== undefined);
 }
 
 // Compares the tree's files with this node's files, and limits the files that root opens for the user. A

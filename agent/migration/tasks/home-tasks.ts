@@ -35,9 +35,7 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { terminalName } from '../../platform/linux/terminal';
 import { failure } from '../../../proto/errors';
-import { reportedGroupNames } from '../../platform/linux/user-names';
-import { userNameOf } from '../../platform/linux/visiting-users';
-import type { Config } from '../../platform/config/config';
+import { reportedGroupNames, UNKNOWN_USER_NAME } from '../../platform/linux/user-names';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 import type { TaskMemoryQuota } from './task-memory';
 import { ChunkReader, sendInChunks, type TaskMessage } from './task-messages';
@@ -84,7 +82,7 @@ export class HomeTasks {
 
   /** @param choosePlacement asks the scheduler for a node when the user has not specified one */
   constructor(
-    private readonly hostContext: TaskHostContext & { readonly config: Config },
+    private readonly hostContext: TaskHostContext,
     private readonly journal: Journal,
     private readonly choosePlacement: (spec: PlacementSpec) => Promise<PlacedDecision>,
     private readonly procMemory: TaskMemoryQuota,
@@ -153,7 +151,7 @@ export class HomeTasks {
     const { uid, gid } = this.hostContext.peers.self.owner ?? caller;
     const key = requested.key.length > 0 ? requested.key : randomBytes(KEY_BYTES);
     const userName =
-      this.hostContext.peers.self.owner === undefined ? userNameOf(this.hostContext.config, uid) : '';
+      this.hostContext.peers.self.owner === undefined ? (caller.userName ?? UNKNOWN_USER_NAME) : '';
     if (!credentials.ok) return credentials;
     const start = { ...requested, pid, uid, gid, userName, ...credentials.value, key };
     return ok({ ...start, groupNames: reportedGroupNames({ groups: groupsOf(start) }) });

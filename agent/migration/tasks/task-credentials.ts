@@ -14,7 +14,7 @@ import {
 } from '../../../proto';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { refusal } from '../../../proto/errors';
-import { UNKNOWN_USER_NAME, userMismatchReason } from '../../platform/linux/user-names';
+import { UNKNOWN_USER_NAME, whyOtherAccount } from '../../platform/linux/user-names';
 import { whyAccountRefused } from '../../platform/native/account-check';
 import type { Cgroups } from '../../platform/linux/cgroups';
 import { mustRunIdle, whyNotIdle } from '../../platform/linux/idle-priority';
@@ -104,12 +104,12 @@ export async function whyTaskUserRefused(
   start: TaskStart__Output,
 ): Promise<Refusal | undefined> {
   const { pid, uid, gid, userName, groupNames, credentials } = start;
-  if (userMismatchReason(uid, userName) !== undefined)
+  if (homeOf(pid) === agent.config.node.id) return undefined;
+  if ((await whyOtherAccount(uid, userName)) !== undefined)
     return refusal('task-uid-mismatch', {
       uid,
       homeName: userName === UNKNOWN_USER_NAME ? 'unassigned' : userName,
     });
-  if (homeOf(pid) === agent.config.node.id) return undefined;
   const accountReason = await whyAccountRefused(
     agent,
     { uid, gid, groups: groupsOf(start) },

@@ -22,6 +22,7 @@ import { probeCgroup, probeConfinement, type ProbeResult } from '../../platform/
 import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';
 import { countNotifyFilters } from './nested-trees';
 import { namespaceReferenceOf } from './tree-sandbox';
+import { UNKNOWN_USER_NAME } from '../../platform/linux/user-names';
 import { userNameOf } from '../../platform/linux/visiting-users';
 import { homeIdentityOf, isMappedId } from '../../platform/linux/mapped-users';
 
@@ -44,12 +45,9 @@ export class CallerCheck {
   /** Returns the caller behind a new connection. A permission, once granted, lasts as long as the connection. */
   identify(peer: Peer): LocalCaller {
     const verdicts = new Map<Access, Promise<Refusal | undefined>>();
-    const account = unlessStalled(() => ({
-      userName: this.userNameOf(peer.uid),
-      limitsUid: this.limitsUidOf(peer),
-    }));
+    const limitsUid = unlessStalled(() => this.limitsUidOf(peer));
     const whyDenied = async (access: Access): Promise<Refusal | undefined> => {
-      if (account === undefined) return refusal('stalled-in-execve', { pid: peer.pid });
+      if (limitsUid === undefined) return refusal('stalled-in-execve', { pid: peer.pid });
       const unlisted = await this.whyNotListed(peer.uid);
       if (unlisted !== undefined) return unlisted;
       const verdict = verdicts.get(access) ?? this.whyConfined(peer, access);
@@ -59,11 +57,33 @@ export class CallerCheck {
       return reason;
     };
     const { uid, gid, pid } = peer;
-    return { uid, gid, pid, userName: '', limitsUid: NOBODY, ...account, whyDenied };
+    const refreshUserName = async (): Promise<Refusal | undefined> => {
+      try {
+        // A user has thousands of subordinate UIDs, and must not start a helper for each.
+        if (subordinateOwnerOf(uid) === undefined) caller.userName = await this.userNameOf(uid);
+        return undefined;
+      } catch (error) {
+        return refusal('account-unknown', {
+          uid,
+          node: this.agent.peers.self.name,
+          error: (error as Error).message,
+        });
+      }
+    };
+    const caller = {
+      uid,
+      gid,
+      pid,
+      userName: UNKNOWN_USER_NAME,
+      limitsUid: limitsUid ?? NOBODY,
+      whyDenied,
+      refreshUserName,
+    };
+    return caller;
   }
 
-  /** Returns the name that other nodes compare for a local process with this UID. */
-  userNameOf(uid: number): string {
+  /** Returns the name that other nodes compare for a local process with this UID. Rejects if the lookup fails. */
+  userNameOf(uid: number): Promise<string> {
     return userNameOf(this.agent.config, uid);
   }
 

@@ -3,10 +3,10 @@
 // therefore compares user names between nodes.
 import { readFileSync, statSync } from 'node:fs';
 import { parsePasswd } from '../../../cli/format/name-resolver';
+import { lookUpAccountNames } from './account-names';
 import { execFile } from './child-process';
 import { refusal, type Refusal } from '../../../proto/errors';
 
-// Only local accounts are compared, because a directory service gives the same answers on all its machines.
 const PASSWD = '/etc/passwd';
 /** The name that is reported for a UID without an account. */
 export const UNKNOWN_USER_NAME = '-';
@@ -100,22 +100,34 @@ export function loginUsers(): { uid: number; name: string }[] {
     .slice(0, MAX_REPORTED_USERS);
 }
 
-/** Returns the local name of a UID, or "-" if there is none. Other nodes get the name from `userNameOf`. */
-export function reportedUserName(uid: number): string {
-  return userNames().get(uid) ?? UNKNOWN_USER_NAME;
+/**
+ * Returns the name of the UID's account in any source of the name service switch, or undefined if the UID has
+ * no account. Rejects if the lookup fails. An account in /etc/passwd never waits for a directory service.
+ */
+export async function accountNameOf(uid: number): Promise<string | undefined> {
+  return userNames().get(uid) ?? (await lookUpAccountNames(uid)).name;
+}
+
+/** Returns the name for a checkpoint's manifest: the account's name, or "-". Rejects if the lookup fails. */
+export async function reportedUserName(uid: number): Promise<string> {
+  return (await accountNameOf(uid)) ?? UNKNOWN_USER_NAME;
+}
+
+/** Applies `userMismatchReason` to this node's account with the UID. Rejects if the lookup fails. */
+export async function whyOtherAccount(uid: number, nameAtHome: string): Promise<Refusal | undefined> {
+  return nameAtHome === '' ? undefined : userMismatchReason(uid, nameAtHome, await accountNameOf(uid));
 }
 
 /**
  * Returns a refusal if `uid` belongs to a different user here than on the process's home node, where the
- * process started. Returns undefined if the names match, if the UID has no local account, or if `nameAtHome`
+ * process started. Returns undefined if the names match, if the UID has no local name, or if `nameAtHome`
  * is empty because the home node sent no name.
  */
 export function userMismatchReason(
   uid: number,
   nameAtHome: string,
-  names: ReadonlyMap<number, string> = userNames(),
+  localName: string | undefined,
 ): Refusal | undefined {
-  const localName = names.get(uid);
   if (nameAtHome === '' || localName === undefined || localName === nameAtHome) return undefined;
   return refusal('uid-mismatch', {
     uid,

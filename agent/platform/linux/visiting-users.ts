@@ -7,8 +7,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Refusal } from '../../../proto/errors';
 import { replaceFile, syncDirectory } from '../daemon/replace-file';
-import { lookUpAccountNames } from './account-names';
-import { UNKNOWN_USER_NAME, userMismatchReason, userNames } from './user-names';
+import { accountNameOf, UNKNOWN_USER_NAME, userMismatchReason, userNames } from './user-names';
 
 interface Paths {
   readonly paths: { readonly lib: string };
@@ -32,33 +31,24 @@ function writeVisitor(config: Paths, uid: number, name: string): void {
 }
 
 /**
- * Returns the name that other nodes compare for this node's processes with this UID. A visitor's processes must
- * all have the visitor's name, because the name "-" stands for the user of a directory service.
+ * Returns the name that other nodes compare for this node's processes with this UID: the account's name, else
+ * the visitor's name, else "-". Rejects if the account lookup fails.
  */
-export function userNameOf(config: Paths, uid: number): string {
-  return userNames().get(uid) ?? readVisitor(config, uid) ?? UNKNOWN_USER_NAME;
+export async function userNameOf(config: Paths, uid: number): Promise<string> {
+  return (await accountNameOf(uid)) ?? readVisitor(config, uid) ?? UNKNOWN_USER_NAME;
 }
 
-function compareWith(uid: number, name: string, localName: string | undefined): Refusal | undefined {
-  return userMismatchReason(uid, name, new Map(localName === undefined ? [] : [[uid, localName]]));
-}
-
-// A directory service gives the same answers on all its machines, so it matters only if the other node has
-// the user in /etc/passwd.
-async function whyOtherAccount(uid: number, name: string): Promise<Refusal | undefined> {
-  return userNames().has(uid) || name === UNKNOWN_USER_NAME
-    ? userMismatchReason(uid, name)
-    : compareWith(uid, name, (await lookUpAccountNames(uid)).name);
-}
-
-// A user of this node's directory service has two names: "-", and the account's name on nodes that have the
-// account in /etc/passwd.
-async function whyOtherVisitor(config: Paths, uid: number, name: string): Promise<Refusal | undefined> {
+// An account in /etc/passwd replaces any visitor. Any account replaces a visitor without a name, because a
+// directory service that is down can report that its users have no accounts.
+function whyTaken(
+  config: Paths,
+  uid: number,
+  name: string,
+  account: string | undefined,
+): Refusal | undefined {
   const visitor = userNames().has(uid) ? undefined : readVisitor(config, uid);
-  const reason = compareWith(uid, name, visitor);
-  const names = [name, visitor];
-  if (reason === undefined || !names.includes(UNKNOWN_USER_NAME)) return reason;
-  return names.includes((await lookUpAccountNames(uid)).name) ? undefined : reason;
+  const holder = visitor === UNKNOWN_USER_NAME ? (account ?? visitor) : visitor;
+  return userMismatchReason(uid, name, account) ?? userMismatchReason(uid, name, holder);
 }
 
 /**
@@ -68,7 +58,7 @@ async function whyOtherVisitor(config: Paths, uid: number, name: string): Promis
  */
 export async function whyOtherUser(config: Paths, uid: number, name: string): Promise<Refusal | undefined> {
   if (uid === 0 || name === '') return undefined;
-  return (await whyOtherVisitor(config, uid, name)) ?? whyOtherAccount(uid, name);
+  return whyTaken(config, uid, name, await accountNameOf(uid));
 }
 
 /**
@@ -77,13 +67,8 @@ export async function whyOtherUser(config: Paths, uid: number, name: string): Pr
  */
 export async function claimUid(config: Paths, uid: number, name: string): Promise<Refusal | undefined> {
   if (uid === 0 || name === '') return undefined;
-  const accountReason = await whyOtherAccount(uid, name);
-  if (accountReason !== undefined || userNames().has(uid)) return accountReason;
+  const account = await accountNameOf(uid);
   // No await between the check and the write, so that only one of two concurrent visitors gets the UID.
-  if (readVisitor(config, uid) === undefined) writeVisitor(config, uid, name);
-  const visitorReason = await whyOtherVisitor(config, uid, name);
-  // Every node accepts the account's name, but only nodes with the directory service accept "-".
-  if (visitorReason === undefined && name !== UNKNOWN_USER_NAME && readVisitor(config, uid) !== name)
-    writeVisitor(config, uid, name);
-  return visitorReason;
+  if (account === undefined && readVisitor(config, uid) === undefined) writeVisitor(config, uid, name);
+  return whyTaken(config, uid, name, account);
 }

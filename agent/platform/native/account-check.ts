@@ -12,7 +12,6 @@ import { whyNotListed } from '../linux/account-names';
 import { execFile, ProgramFailure } from '../linux/child-process';
 import type { FileUser } from '../linux/proc/credentials';
 import { subordinateArrivalReason } from '../linux/subordinate-ids';
-import { groupNames } from '../linux/user-names';
 
 const CACHE_TTL_MS = 5_000;
 const LOOKUP_TIMEOUT_MS = 4_000; // shorter than the timeouts of the calls that wait for the lookup
@@ -73,13 +72,11 @@ function parseAccount(output: string): Account {
  * Returns why this node must not run a process with these credentials, or undefined if it may. Root always may.
  *
  * @param namesAtHome the group names on the user's own node; undefined if that node is this node
- * @param isRestart whether the names come from one of this node's checkpoints
  */
 export async function whyAccountRefused(
   { config, nativeDirectory }: { readonly config: Config; readonly nativeDirectory: string },
   { uid, gid, groups }: FileUser,
   namesAtHome?: ReportedGroupNames,
-  isRestart = false,
 ): Promise<Refusal | undefined> {
   if (uid === 0) return undefined;
   const unlisted = await whyNotListed(config, uid);
@@ -91,7 +88,7 @@ export async function whyAccountRefused(
   try {
     const account = await lookUpAccount(nativeDirectory, uid, gids);
     return account.denial === undefined
-      ? groupMismatchReason(account, namesAtHome ?? {}, isRestart ? groupNames() : undefined)
+      ? groupMismatchReason(account, namesAtHome ?? {})
       : refusal('account-denied', { name: account.name ?? String(uid), node, error: account.denial });
   } catch (error) {
     const reason = error instanceof ProgramFailure ? error.stderr.trim() || 'timed out' : String(error);
@@ -103,19 +100,14 @@ export async function whyAccountRefused(
  * Returns a refusal if a queried group ID denotes another group here than at home. A group of which the account
  * is a member here gives the user nothing new. Another node's GID without a name proves nothing, because the
  * process can have brought that GID from a third node. Pure.
- *
- * @param localNames this node's /etc/group, for a restart. A group that was not in that file at the checkpoint
- *   and is not there now comes from this node's directory service.
  */
 export function groupMismatchReason(
   account: Pick<Account, 'groupNames' | 'memberships'>,
   namesAtHome: ReportedGroupNames,
-  localNames?: ReadonlyMap<number, string>,
 ): Refusal | undefined {
   for (const [gid, name] of account.groupNames) {
     const homeName = namesAtHome[gid];
-    const isSameGroup = homeName === undefined ? localNames?.has(gid) === false : homeName === name;
-    if (!isSameGroup && !account.memberships.has(gid))
+    if (homeName !== name && !account.memberships.has(gid))
       return refusal('gid-mismatch', { gid, name, homeName: homeName ?? 'unassigned' });
   }
   return undefined;

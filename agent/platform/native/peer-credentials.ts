@@ -38,6 +38,8 @@ export interface LocalCaller extends Caller {
   readonly limitsUid: number;
   /** Returns the reason to refuse a request that needs `access`, or undefined to serve the request. */
   whyDenied(access: Access): Promise<Refusal | undefined>;
+  /** Updates `userName`, which is "-" at first. Returns a refusal if the lookup fails. */
+  refreshUserName?(): Promise<Refusal | undefined>;
 }
 
 /** Returns a caller that is exempt from the check of local callers. */

@@ -26,9 +26,11 @@ export class HistoryRequests {
   }
 
   /** Returns a page of this node's jobs. Arguments can hold secrets, and so are only for their user and root. */
-  queryLocal({ reader, ...filter }: FinishedJobsRequest__Output): FinishedJobsReply {
+  async queryLocal({ reader, ...filter }: FinishedJobsRequest__Output): Promise<FinishedJobsReply> {
     const { jobs, hasMore } = this.history.query(filter);
-    const ownUid = reader?.userName === userNameOf(this.config, reader?.uid ?? 0) ? reader.uid : undefined;
+    const hasJobs = reader !== null && jobs.some(({ uid }) => uid === reader.uid);
+    const ownUid =
+      hasJobs && reader.userName === (await userNameOf(this.config, reader.uid)) ? reader.uid : undefined;
     const mayRead = (uid: number): boolean => reader?.uid === 0 || uid === ownUid;
     return { jobs: jobs.map((job) => (mayRead(job.uid) ? job : { ...job, arguments: '' })), hasMore };
   }

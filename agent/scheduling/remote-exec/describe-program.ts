@@ -44,7 +44,6 @@ import type { Caller } from '../../platform/native/peer-credentials';
 import { callerMismatchReason } from '../../platform/native/program-credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readHardLimits } from '../../platform/linux/proc/hard-limits';
-import { userNameOf } from '../../platform/linux/visiting-users';
 import { labelReason } from '../../migration/preflight/confinement';
 import { processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
 import { listTreeFiles, type TreeFile } from '../../migration/preflight/tree-files';
@@ -210,7 +209,7 @@ export type LaunchDescription = TreeDescription & OwnerFields & Pick<HomeRecord,
  * files.
  */
 export async function describeLaunch(
-  agent: Pick<AgentContext, 'table' | 'cgroups' | 'config' | 'guests' | 'peers' | 'files'>,
+  agent: Pick<AgentContext, 'table' | 'cgroups' | 'guests' | 'peers' | 'files'>,
   facts: LaunchFacts,
   program: ProgramSpec,
   options: { migrationId: number; locked: boolean; pinnedTo?: number | undefined; nodeFiles: boolean },
@@ -232,7 +231,6 @@ export async function describeLaunch(
         capabilities:
           options.locked || options.pinnedTo !== undefined ? withLockFlag(name, options.pinnedTo) : name,
         uid: user.uid,
-        userName: userNameOf(agent.config, user.uid),
       },
     ],
     channels: await Promise.all(

@@ -110,7 +110,9 @@ export const fuzz: FuzzTarget = async (data) => {
   };
   const confirmGuests = (): Promise<object> => Promise.resolve(new Map([[GUEST.pid, GUEST]]));
   const peers = { self: SELF, nodes: [SELF, UNTRUSTED], on: () => undefined, call, confirmGuests };
-  const cluster = new ClusterView({ peers } as never, { snapshot: () => LOCAL_VIEW } as never);
+  const cluster = new ClusterView({ peers } as never, { snapshot: () => LOCAL_VIEW } as never, () =>
+    Promise.resolve('anna'),
+  );
   for (let round = 0; round < 3 && !input.isEmpty; round++) {
     const view = await cluster.snapshot(['environ'], READER);
     // An untrusted node's meminfo and vmstat get the lines of this machine's files, however little has arrived.

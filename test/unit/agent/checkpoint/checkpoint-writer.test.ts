@@ -14,7 +14,13 @@ test("inspects the descriptors only after the shim has stopped, because an EOF w
   const writer = new CheckpointWriter(agent as never, { treeInspector: { facts } } as never);
   const memory = { notifyFrozen: () => Promise.resolve() };
 
-  const dump = writer['dump']({ record: { pid: 7 } } as never, {} as never, 1, memory as never, undefined);
+  const dump = writer['dump'](
+    { record: { pid: 7 } } as never,
+    {} as never,
+    { version: 1, userName: 'root' },
+    memory as never,
+    undefined,
+  );
 
   await expect(dump).rejects.toThrow('detached');
 });

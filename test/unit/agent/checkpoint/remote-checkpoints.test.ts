@@ -67,6 +67,7 @@ async function storeCheckpointFrom(
   const result = await acceptCheckpoint(agent, request, homeFacts, node, location, {
     round: 0,
     transferToken: '',
+    userName: 'anna',
     received: manifestOf(REPORTED_DESCRIPTION),
   });
   return result.ok ? readStoredDescription(directory) : result.error;
@@ -98,6 +99,7 @@ describe("the size of a tainted checkpoint's manifest", () => {
     await acceptCheckpoint(agent, request, facts, UNTRUSTED_NODE, paths, {
       round: 0,
       transferToken: '',
+      userName: 'anna',
       received,
     });
     return statSync(join(paths.directory, MANIFEST_FILE)).size;

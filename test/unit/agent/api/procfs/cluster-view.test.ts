@@ -24,6 +24,7 @@ test('caches rows only for the most recent kinds of request', async () => {
   const cluster = new ClusterView(
     { peers: { self, nodes: [self, other], call, on: () => undefined } } as never,
     localView as never,
+    () => Promise.resolve('anna'),
   );
   const requestView = (kind: string): Promise<unknown> => cluster.snapshot([kind], { uid: 1000, gid: 1000 });
   await requestView('stat');
@@ -64,6 +65,7 @@ describe('private files in the cache', () => {
     const cluster = new ClusterView(
       { peers: { self, nodes: [self, other], call, on: () => undefined } } as never,
       { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) } as never,
+      () => Promise.resolve('anna'),
     );
     const read = async (kinds: string[], reader: Reader): Promise<string> =>
       (await cluster.snapshot(kinds, reader)).toString('latin1');

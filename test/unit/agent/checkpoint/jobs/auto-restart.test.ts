@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Manifest } from '../../../../../agent/checkpoint/store';
 import { scratchDirectory } from '../../../../helpers/scratch';
-import { reportedUserName } from '../../../../../agent/platform/linux/user-names';
 import { restartJob } from '../../../../../agent/checkpoint/jobs/auto-restart';
 import { ok } from '../../../../../proto';
 
@@ -20,7 +19,7 @@ test('removes the copy of the images if the list of open files cannot be read', 
     return Promise.resolve(ok({ images, args: [] }));
   };
   const user = { uid: 4711, gid: 4711, groups: [] };
-  const found = { manifest: { pid: 65_700, user, userName: reportedUserName(4711) } as unknown as Manifest };
+  const found = { manifest: { pid: 65_700, user, userName: '-' } as unknown as Manifest };
   const native = scratchDirectory();
   symlinkSync('/bin/true', join(native.path, 'krg-account')); // reports no account
   const restarted = restartJob(

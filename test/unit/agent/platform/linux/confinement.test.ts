@@ -38,15 +38,13 @@ test.each([
 });
 
 test.each([
-  ['the same name', { 50: 'staff' }, true, false, undefined],
-  ['a group from a directory service, in a restart', {}, false, false, undefined],
-  ['another name, if the account is a member here too', { 50: 'audio' }, true, true, undefined],
-  ['another name in a directory service', { 50: 'audio' }, false, false, 'gid-mismatch'],
-  ['a local group that the home node lacks', {}, true, false, 'gid-mismatch'],
-])('compares groups: %s', (_case, namesAtHome, isLocal, isMember, code) => {
+  ['the same name', { 50: 'staff' }, false, undefined],
+  ['another name, if the account is a member here too', { 50: 'audio' }, true, undefined],
+  ['another name', { 50: 'audio' }, false, 'gid-mismatch'],
+])('compares groups: %s', (_case, namesAtHome, isMember, code) => {
   const groupNames = new Map([[50, 'staff']]);
   const account = { groupNames, memberships: new Set(isMember ? [50] : []) };
-  expect(groupMismatchReason(account, namesAtHome, isLocal ? groupNames : new Map())?.code).toBe(code);
+  expect(groupMismatchReason(account, namesAtHome)?.code).toBe(code);
 });
 
 test("accepts another node's unnamed GID only for a member of the group", () => {

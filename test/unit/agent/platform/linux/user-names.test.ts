@@ -21,7 +21,7 @@ test.each([
   [1001, 'alice', undefined],
   [1000, '', undefined],
 ])('checks UID %d, which is named "%s" on the home node', (uid, nameAtHome, reason) => {
-  expect(userMismatchReason(uid, nameAtHome, names)).toEqual(reason);
+  expect(userMismatchReason(uid, nameAtHome, names.get(uid))).toEqual(reason);
 });
 
 test('returns the local home directory of a user, and undefined for an unknown UID', async () => {

@@ -32,20 +32,22 @@ test('gives a UID to only one of several concurrent visitors', async () => {
   expect(await claimCodes('-')).toEqual(['uid-mismatch']);
 });
 
-test.each([
-  ['anna', '-'],
-  ['-', 'anna'],
-])('admits the user of a directory service as "%s" and then as "%s"', async (first, second) => {
+test('gives the UID of a visitor without a name to a later account', async () => {
+  await claimCodes('-');
   setDirectoryAccount('anna');
-  for (const name of [first, second, first]) {
-    expect(await claimCodes(name)).toEqual([undefined]);
-    expect(await whyOtherUser(config, UID, name)).toBeUndefined();
-  }
-  expect(userNameOf(config, UID)).toBe('anna');
+  expect(await claimCodes('-', 'bob', 'anna')).toEqual(['uid-mismatch', 'uid-mismatch', undefined]);
+  expect(await userNameOf(config, UID)).toBe('anna');
+});
+
+test('neither names nor admits a user if the lookup fails', async () => {
+  jest.mocked(lookUpAccountNames).mockRejectedValue(new Error('timed out'));
+  for (const check of [userNameOf, whyOtherUser, claimUid])
+    await expect(check(config, UID, '-')).rejects.toThrow('timed out');
 });
 
 test("does not give a visitor's UID to a later account of a directory service", async () => {
   await claimCodes('bob');
   setDirectoryAccount('anna');
   expect(await claimCodes('-', 'anna')).toEqual(['uid-mismatch', 'uid-mismatch']);
+  expect(await userNameOf(config, UID)).toBe('anna');
 });
