@@ -1,4 +1,5 @@
-// Tests that root's `krgadm uninstall` deletes nothing outside a directory whose entries a user replaces meanwhile.
+// Tests that root's `krgadm uninstall` deletes nothing outside a directory whose entries a user replaces meanwhile,
+// and that the agent follows no link when it creates such a directory.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -31,4 +32,21 @@ test("follows no link that replaces a directory among a user's deleted files", a
   } finally {
     scratch.remove();
   }
+});
+
+test.each([
+  'mkdir krg-deleted; ln -s ../victim krg-deleted/0',
+  'ln -s victim krg-deleted',
+  'mkdir krg-deleted; mv victim krg-deleted/0; ln -s krg-deleted/0 victim',
+])("does not adopt a user's directory for root's deleted files after: %s", (attack) => {
+  const module = join(__dirname, '../../dist/agent/platform/criu/ghost-directory');
+  const script = `mount -t tmpfs none /var/lib; cd /var/lib; install -d -m 700 -o 1000 victim; ${attack}
+    "$0" -e 'require(process.argv[1]).makeGhostDirectory("root")' "$1" || stat -Lc '%u %a' victim`;
+  const result = spawnSync('unshare', ['--mount', 'sh', '-ec', script, process.execPath, module], {
+    encoding: 'utf8',
+  });
+  expect(result).toMatchObject({
+    stdout: '1000 700\n',
+    stderr: expect.stringContaining('makeGhostDirectory') as string,
+  });
 });
