@@ -17,6 +17,7 @@ const MAX_STATUS_LINES = 200;
 const MAX_TEXT_LENGTH = 65_536; // of a command line or a status file
 // The C0 controls and DEL, except for tab and NUL. Other bytes may be part of a multi-byte character.
 const CONTROL_BYTES = /[^\0\t -~\x80-\xff]/g;
+const FILE_CONTROL_BYTES = /[^\0\t\n -~\x80-\xff]/g;
 
 // Most rows do not change between two requests. The value is undefined for a rejected row.
 const cache = new WeakMap<Buffer, { readonly owner: string; readonly row: Buffer | undefined }>();
@@ -56,6 +57,7 @@ function rebuildRow(row: ViewRow, confirmedOwner: Owner | undefined): Buffer | u
     tail: rebuildFields(row.tail, TAIL_FIELDS),
     status: rebuildStatus(row, confirmedOwner),
     cmdline: maskCharacters(row.cmdline.slice(0, MAX_TEXT_LENGTH), CONTROL_BYTES),
+    files: new Map([...row.files].map(([file, text]) => [file, maskCharacters(text, FILE_CONTROL_BYTES)])),
   });
 }
 

@@ -1,4 +1,4 @@
-// Tests that the stat line of an untrusted node's row has the fields that readers of /proc expect.
+// Tests that an untrusted node's row has only the fields and characters that readers of /proc expect.
 import { decodeRow, encodeRow } from '../../../../../agent/api/procfs/row-format';
 import { filterUntrustedRows } from '../../../../../agent/api/procfs/untrusted-rows';
 import { localRange } from '../../../../../proto';
@@ -20,4 +20,14 @@ test.each([
   expect(filterUntrustedRows(2, [row], new Map()).map(decodeRow)).toMatchObject([
     { middle: expected, tail: expected.split(' ', 13).join(' ') },
   ]);
+});
+
+test('masks terminal controls in the optional files', () => {
+  const pid = localRange(2).low;
+  const row = encodeRow({
+    ...{ pid, tgid: pid, uid: 0, gid: 0, startTicks: 1, processor: 0, status: '', cmdline: '' },
+    ...{ head: `${pid} (x) S${' 0'.repeat(18)}`, middle: '', tail: '' },
+    files: new Map([['cgroup', '0::/\x1b[2J\n']]),
+  });
+  expect(filterUntrustedRows(2, [row], new Map()).map(decodeRow)[0]?.files.get('cgroup')).toBe('0::/?[2J\n');
 });
