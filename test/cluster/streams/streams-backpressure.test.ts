@@ -7,6 +7,7 @@ import { eventually, migrateTo, pidOf, scratchDirectory } from '../../helpers/mi
 import { sharedLab } from '../../helpers/shared-lab';
 
 const MIB = 1 << 20;
+const MAX_RELAY_BYTES = 6 * MIB; // a window in each direction, the frame buffers, and freed smaller buffers
 const scratch = scratchDirectory();
 let lab: Lab;
 let runs = 0;
@@ -78,9 +79,9 @@ test('blocks the writer and bounds buffering when the reader behind a migrated p
   const before = await agents();
   expect(await settledBytes(writer)).toBeLessThan(4 * MIB);
   (await agents()).forEach((bytes, index) => expect(bytes - (before[index] ?? 0)).toBeLessThan(64 * MIB));
-  expect(await residentBytes('n1', pid)).toBeLessThan(2 * MIB);
+  expect(await residentBytes('n1', pid)).toBeLessThan(MAX_RELAY_BYTES);
   const shimRelay = await lab.output('n2', ['pgrep', '-nf', `^[^ ]*krg-shim ${pid} `]);
-  expect(await residentBytes('n2', Number(shimRelay))).toBeLessThan(2 * MIB);
+  expect(await residentBytes('n2', Number(shimRelay))).toBeLessThan(MAX_RELAY_BYTES);
   writeFileSync(`${filePrefix}.go`, '');
   const expected = createHash('md5')
     .update('y\n'.repeat(10 * MIB))
