@@ -48,6 +48,7 @@ import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
 import { loadInterfaceList } from './platform/linux/local-addresses';
 import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
+import { releaseClosedSessions } from './cluster/rpc/closed-sessions';
 import { guardTlsInput } from './cluster/rpc/tls-input-guard';
 import { loadCertificateFilter } from './platform/native/certificate-filter';
 import { startLingerBreaker } from './platform/native/linger-breaker';
@@ -167,6 +168,7 @@ export async function startRootAgent(
 ): Promise<() => Promise<void>> {
   loadCertificateFilter(nativeDirectory); // before the first TLS context
   guardTlsInput();
+  releaseClosedSessions();
   loadInterfaceList(nativeDirectory);
   startLingerBreaker(nativeDirectory);
   const node = await openNode(liveConfig.config, nativeDirectory);

@@ -4,6 +4,7 @@
 import { chmodSync, mkdirSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { releaseClosedSessions } from './cluster/rpc/closed-sessions';
 import { guardTlsInput } from './cluster/rpc/tls-input-guard';
 import { tryLoadCertificateFilter } from './platform/native/certificate-filter';
 import {
@@ -98,6 +99,7 @@ export async function startRootlessAgent(
   acquireInstanceLock(run);
   const filterError = tryLoadCertificateFilter(nativeDirectory); // before the first TLS context
   guardTlsInput();
+  releaseClosedSessions();
   const context = createClusterContext(config);
   const { journal, peers, gossip, log } = context;
   if (filterError !== undefined)

@@ -2,12 +2,17 @@
 // the agent's TLS server in this process, and prints the result. For test/security/tls-floods.test.ts.
 'use strict';
 
+const { execFileSync } = require('node:child_process');
 const { once } = require('node:events');
 const { readFileSync } = require('node:fs');
+const http2 = require('node:http2');
 const net = require('node:net');
 const path = require('node:path');
 const { Duplex } = require('node:stream');
+const { setTimeout: pause } = require('node:timers/promises');
 const tls = require('node:tls');
+const { releaseClosedSessions } = require('../../dist/agent/cluster/rpc/closed-sessions');
+const { installStreamGuard } = require('../../dist/agent/cluster/rpc/grpc-streams');
 const { FrameFilter } = require('../../dist/agent/cluster/rpc/frame-filter');
 const { createTlsServer } = require('../../dist/agent/cluster/rpc/handshake-limiter');
 const { guardTlsInput } = require('../../dist/agent/cluster/rpc/tls-input-guard');
@@ -20,6 +25,8 @@ const WINDOW_UPDATE = Buffer.from('00000408000000000000000001', 'hex');
 
 loadCertificateFilter(path.join(__dirname, '../../native/build'));
 guardTlsInput();
+installStreamGuard();
+releaseClosedSessions();
 const pem = readFileSync(0);
 const server = createTlsServer({ cert: pem, key: pem });
 const address = () => ({ host: '127.0.0.1', port: server.address().port, rejectUnauthorized: false });
@@ -46,7 +53,52 @@ function captureHello(extraBytes) {
   );
 }
 
+/** Makes the server present a certificate of its CA, and a look-alike of the CA's with the given extension. */
+function presentChain(commonName, extension) {
+  const script = `set -e
+    printf 'subjectKeyIdentifier=none\\nauthorityKeyIdentifier=none\\n%s\\n' "$2" |
+      openssl x509 -in <(echo "$0") -clrext -key <(echo "$0") -extfile /dev/stdin`;
+  const issue =
+    'openssl x509 -new -subj "/CN=$1" -force_pubkey <(openssl pkey -pubout <<<"$0") -CA <(echo "$0") -CAkey <(echo "$0") -set_serial 2';
+  const run = (text) => execFileSync('bash', ['-c', text, String(pem), commonName, extension]);
+  server.setSecureContext({ key: pem, cert: Buffer.concat([run(issue), run(script)]) });
+}
+
+async function connectVerified() {
+  const socket = tls.connect({ ...address(), ca: pem, rejectUnauthorized: true, checkServerIdentity() {} });
+  await once(socket, 'secureConnect');
+  return socket;
+}
+
 const ATTACKS = {
+  async falseIssuer() {
+    presentChain('node', `extendedKeyUsage=1.2${'.1'.repeat(600)}`);
+    report((await connectVerified()).getPeerCertificate().subject.CN);
+  },
+
+  // Reports how many of 70 connections to a silent server stay open.
+  async heldConnections(commonName) {
+    presentChain(commonName, '');
+    server.on('secureConnection', (socket) => socket.on('error', () => {}));
+    const sockets = [];
+    while (sockets.length < 70) {
+      sockets.push(await connectVerified());
+      http2.connect('https://node', { createConnection: () => sockets.at(-1) }).on('error', () => {});
+    }
+    report(sockets.filter(({ destroyed }) => !destroyed).length);
+  },
+
+  // Reports how many sessions survive, of which each was destroyed during the write of its SETTINGS frame.
+  async unacknowledgedSettings() {
+    const createConnection = () => new Duplex({ read() {}, write() {} });
+    const open = () => new WeakRef(http2.connect('http://node', { createConnection }));
+    const sessions = Array.from({ length: CONNECTIONS }, open);
+    await pause(10);
+    for (const session of sessions) session.deref()?.destroy();
+    for (let round = 0; round < 5; round++) await pause(10).then(() => globalThis.gc());
+    report(sessions.filter((session) => session.deref()).length);
+  },
+
   keyExchange(ecdhCurve) {
     tls.connect({ ...address(), ecdhCurve }, () => report('accepted')).on('error', () => report('rejected'));
   },

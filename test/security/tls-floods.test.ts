@@ -79,7 +79,7 @@ async function attack(...args: string[]): Promise<string> {
   const options = { input: certPem + keyPem, env, encoding: 'utf8', timeout: 60_000 } as const;
   return execFileSync(
     process.execPath,
-    [join(__dirname, '../helpers/tls-attacks.cjs'), ...args],
+    ['--expose-gc', join(__dirname, '../helpers/tls-attacks.cjs'), ...args],
     options,
   ).trim();
 }
@@ -113,4 +113,16 @@ test("delivers all data of a peer's costly connections, but reads few connection
 
 test('a half-open client closes its connection if the server keeps sending after close_notify', async () => {
   expect(await attack('floodAfterClose')).toBe('data after the end of TLS');
+});
+
+test("a client survives a crafted certificate beside the server's own", async () => {
+  expect(await attack('falseIssuer')).toBe('node');
+});
+
+test('keeps at most 64 outgoing connections to an untrusted node', async () => {
+  expect(await attack('heldConnections', 'krg-host-2')).toBe('64');
+});
+
+test('frees closed HTTP/2 sessions whose settings the peer has not acknowledged', async () => {
+  expect(Number(await attack('unacknowledgedSettings'))).toBeLessThan(5); // of 30
 });

@@ -10,6 +10,7 @@ import { clientContext } from '../../cluster/rpc/peer-client';
 import { isCertificateOf, probe } from '../../cluster/rpc/probe';
 import { agentVersion } from '../../platform/daemon/version';
 import { readAccounts } from './accounts';
+import { verifiedCertificateOf } from '../../cluster/rpc/peer-certificates';
 
 type Dependencies = Pick<ClusterContext, 'identity' | 'peers'>;
 
@@ -23,7 +24,7 @@ export function diagnoseHandler({ identity, peers }: Dependencies): handleUnaryC
   const connectBack = async (node: ClusterNode): Promise<string> => {
     const { socket, failure } = await probe(node.address, node.port, clientContext(identity));
     if (socket === undefined) return failure;
-    const certificate = socket.getPeerX509Certificate();
+    const certificate = verifiedCertificateOf(socket);
     socket.destroy();
     const authority = new X509Certificate(identity.ca);
     return certificate && isCertificateOf(node, certificate, authority) ? '' : 'wrong-certificate';

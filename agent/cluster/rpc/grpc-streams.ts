@@ -18,10 +18,12 @@ import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import { exposeFilteredSocket, FrameFilter } from './frame-filter';
 import { memberOf } from './member-names';
 import { budgetKey, isRestricted } from './peer-budget';
+import { omitPeerIssuers } from './peer-certificates';
 
 type StreamHandler = (interceptors: unknown, stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
 const HANDSHAKE_TIMEOUT_MS = 60_000; // long enough for a stalled agent to be declared dead first
+const MAX_DIALED_PER_MEMBER = 64;
 const MAX_HEADER_LENGTH = 512; // a request's longest header is a host name
 
 /** The private methods of `Server` that receive new streams, with and without channelz. */
@@ -37,6 +39,7 @@ export function installStreamGuard(): void {
   guardServers();
   guardClients();
   limitClientHandshakes();
+  omitPeerIssuers();
 }
 
 interface Connector {
@@ -77,10 +80,21 @@ function guardClients(): void {
   }) as typeof connect;
 }
 
+const dialedByMember = new Map<number, Set<TLSSocket>>();
+
+// grpc-js closes a connection only after its last stream, which a server can delay forever.
+function limitDialed(member: number, socket: TLSSocket): void {
+  const sockets = dialedByMember.get(member) ?? new Set();
+  dialedByMember.set(member, sockets.add(socket));
+  socket.once('close', () => sockets.delete(socket));
+  for (const old of [...sockets].slice(0, -MAX_DIALED_PER_MEMBER)) old.destroy();
+}
+
 // On Node.js 20, a socket reports no certificate after getPeerX509Certificate(), so an unknown peer is filtered.
 function filterIfRestricted(socket: Duplex): Duplex {
   if (!(socket instanceof TLSSocket)) return socket;
   const member = memberOf(socket.getPeerCertificate()?.subject?.CN);
+  if (member !== undefined && isRestricted(member)) limitDialed(member.id, socket);
   return member === undefined || isRestricted(member)
     ? new FrameFilter(socket, 'server', budgetKey(member ?? { unknownAt: socket.remoteAddress ?? '' }))
     : socket;

@@ -12,6 +12,7 @@ import type { Roster } from './roster';
 import { createTlsServer, HandshakeLimiter } from './handshake-limiter';
 import { TLS_PARAMETERS } from './tls-parameters';
 import type { TlsFiles } from './peer-client';
+import { verifiedCertificateOf } from './peer-certificates';
 
 const RPC_PROTOCOL = 'h2';
 // After this idle time, TCP keepalive checks that the peer still exists. The kernel handles these probes
@@ -75,7 +76,7 @@ export async function listenForPeers(
     // Reject resumed TLS sessions: the client presents no certificate, so nothing checks that the certificate
     // is still valid.
     if (socket.isSessionReused()) return false;
-    const certificate = socket.getPeerX509Certificate();
+    const certificate = verifiedCertificateOf(socket);
     const member = memberOf(socket.getPeerCertificate().subject?.CN);
     if (certificate === undefined || member === undefined) return false;
     // First, because the certificate of an ID's next holder ends the membership of the previous holder.
