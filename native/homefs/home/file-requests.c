@@ -87,17 +87,6 @@ int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, i
     return 0;
 }
 
-/*
- * Whether an open that does not write would destroy data. POSIX leaves that case undefined, and the remote
- * kernel checks Landlock's right to truncate only after the reply.
- */
-static bool truncates_without_writing(int fd, uint32_t flags) {
-    struct stat status;
-    if ((flags & O_TRUNC) == 0 || (flags & O_ACCMODE) == O_WRONLY || (flags & O_ACCMODE) == O_RDWR)
-        return false;
-    return fstat(fd, &status) != 0 || status.st_size > 0;
-}
-
 /* Handles FUSE_OPEN and FUSE_OPENDIR. */
 int do_open(struct request *request) {
     const struct fuse_open_in *in = (const void *)request->argument;
@@ -109,10 +98,6 @@ int do_open(struct request *request) {
     if (type_of_node(request->in.nodeid) != (directory ? S_IFDIR : S_IFREG)) {
         unpin_node(request->in.nodeid);
         return -ENXIO;
-    }
-    if (truncates_without_writing(fd, in->flags)) {
-        unpin_node(request->in.nodeid);
-        return -EACCES;
     }
     if (directory && is_temp_directory(fd)) refresh_temp_entry(fd, NULL);
     int flags = directory ? O_RDONLY | O_DIRECTORY : home_open_flags(in->flags);
