@@ -30,8 +30,9 @@ async function retainedBytesPerWait(wait: () => Promise<unknown>): Promise<numbe
     collectGarbage();
     return getHeapStatistics().used_heap_size;
   };
-  const before = await heapAfter(2);
-  return ((await heapAfter(ROUNDS)) - before) / (ROUNDS * WAITS_PER_ROUND);
+  // The worker's heap is shared with earlier test files, and can grow once. A leak shows in both intervals.
+  const [start, middle, end] = [await heapAfter(2), await heapAfter(ROUNDS), await heapAfter(ROUNDS)];
+  return Math.min(middle - start, end - middle) / (ROUNDS * WAITS_PER_ROUND);
 }
 
 test.each([
