@@ -40,6 +40,11 @@ test("refuses a planted package, even if its file is root's", async () => {
   await expect(codeOf(entry)).rejects.toThrow('planted.js across a shared directory');
 });
 
+test("refuses a path that Yarn's virtual directories lead out of the project", async () => {
+  const entry = write('project/virtual.js', 'require("./__virtual__/x/1/planted.js")', 0);
+  await expect(codeOf(entry)).rejects.toThrow('__virtual__');
+});
+
 test("obeys the project's own tsconfig.json and linked node_modules", async () => {
   write('configured/tsconfig.json', tsconfigWith({ alias: ['./part.js'] }), 0);
   write('configured/part.js', 'require("library")', 0);

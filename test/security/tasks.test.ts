@@ -63,6 +63,17 @@ test("starts nothing in a directory that another user has created at the caller'
   expect(stderr).toContain('belongs to another user');
 }, 60_000);
 
+test('loads no package at run time from a shared ancestor of the working directory', async () => {
+  const base = '/run/krg-packages';
+  const task = `import { createRequire } from 'node:module';
+    export default { init: () => 0, run: () => createRequire(import.meta.url)('planted') };`;
+  const create = `mkdir -m 1777 ${base}; cd ${base}; mkdir node_modules work; cat >work/task.mjs
+    echo 'module.exports = 1' >node_modules/planted.js`;
+  await lab.output('n1', ['sh', '-c', create], { stdin: task });
+  const { stderr } = await asUser(lab, 'n1', `cd ${base}/work; krgrun --node n1 --task task.mjs`);
+  expect(stderr).toContain("Cannot find module 'planted'");
+});
+
 test("runs a task with its user's limits, priority and directory permissions, also remotely", async () => {
   for (const node of ['n1', 'n2'])
     await lab.output(node, ['bash', '-c', `mkdir -m 700 ${ROOT_ONLY_DIR} && mkdir ${ROOT_ONLY_DIR}/open`]);
