@@ -2,7 +2,6 @@
 // PID and owner from the texts inside a row, so those texts must agree with what the home node has confirmed.
 // No I/O.
 import { homeOf } from '../../../proto/pid';
-import { maskCharacters } from '../../../proto/printable';
 import type { ConfirmedGuests } from '../../cluster/rpc/process-claims';
 import { decodeRow, encodeRow, rowIds, type ViewRow } from './row-format';
 import type { NodePart } from './sections';
@@ -15,9 +14,7 @@ const [MIDDLE_FIELDS, TAIL_FIELDS] = [16, 13]; // fields 23 to 38 and 40 to 52 i
 const STATUS_LINE = /^(?<key>\w+):\t/;
 const MAX_STATUS_LINES = 200;
 const MAX_TEXT_LENGTH = 65_536; // of a command line or a status file
-// The C0 controls and DEL, except for tab and NUL. Other bytes may be part of a multi-byte character.
-const CONTROL_BYTES = /[^\0\t -~\x80-\xff]/g;
-const FILE_CONTROL_BYTES = /[^\0\t\n -~\x80-\xff]/g;
+const [SPACE, QUESTION_MARK, DELETE] = [0x20, 0x3f, 0x7f];
 
 // Most rows do not change between two requests. The value is undefined for a rejected row.
 const cache = new WeakMap<Buffer, { readonly owner: string; readonly row: Buffer | undefined }>();
@@ -52,13 +49,25 @@ function rebuildRow(row: ViewRow, confirmedOwner: Owner | undefined): Buffer | u
     ...row,
     uid,
     gid,
-    head: `${row.pid} (${maskCharacters(name, /[^ -~\x80-\xff]/g)}) ${fields}`,
+    head: `${row.pid} (${maskControls(name, '')}) ${fields}`,
     middle: rebuildFields(row.middle, MIDDLE_FIELDS),
     tail: rebuildFields(row.tail, TAIL_FIELDS),
     status: rebuildStatus(row, confirmedOwner),
-    cmdline: maskCharacters(row.cmdline.slice(0, MAX_TEXT_LENGTH), CONTROL_BYTES),
-    files: new Map([...row.files].map(([file, text]) => [file, maskCharacters(text, FILE_CONTROL_BYTES)])),
+    cmdline: maskControls(row.cmdline.slice(0, MAX_TEXT_LENGTH), '\0\t'),
+    files: new Map([...row.files].map(([file, text]) => [file, maskControls(text, '\0\t\n')])),
   });
+}
+
+// Replaces DEL and the C0 controls that are not in `kept`. Other bytes may be part of a multi-byte character. A
+// regular expression would create an object for each match, and a reply can have millions.
+function maskControls(latin1: string, kept: string): string {
+  const keptBits = Buffer.from(kept).reduce((bits, byte) => bits | (1 << byte), 0);
+  const bytes = Buffer.from(latin1, 'latin1');
+  for (let index = 0; index < bytes.length; index++) {
+    const byte = bytes[index] ?? 0;
+    if (byte < SPACE ? (keptBits & (1 << byte)) === 0 : byte === DELETE) bytes[index] = QUESTION_MARK;
+  }
+  return bytes.toString('latin1');
 }
 
 // Returns exactly `count` numbers, because a reader such as htop may not expect a shorter stat line.
@@ -83,7 +92,7 @@ function rebuildStatus({ status, pid, tgid }: ViewRow, owner: Owner | undefined)
   const values = new Map<string, string>();
   for (const line of status.slice(0, MAX_TEXT_LENGTH).split('\n', MAX_STATUS_LINES)) {
     const key = STATUS_LINE.exec(line)?.groups?.['key'];
-    if (key !== undefined) values.set(key, maskCharacters(line.slice(key.length + 2), /[^\t -~\x80-\xff]/g));
+    if (key !== undefined) values.set(key, maskControls(line.slice(key.length + 2), '\t'));
   }
   return [...new Map([...values, ...identity])].map(([key, value]) => `${key}:\t${value}\n`).join('');
 }
