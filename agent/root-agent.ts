@@ -48,8 +48,7 @@ import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
 import { loadInterfaceList } from './platform/linux/local-addresses';
 import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
-import { releaseClosedSessions } from './cluster/rpc/closed-sessions';
-import { guardTlsInput } from './cluster/rpc/tls-input-guard';
+import { installNodeWorkarounds } from './cluster/rpc/node-workarounds';
 import { loadCertificateFilter } from './platform/native/certificate-filter';
 import { startLingerBreaker } from './platform/native/linger-breaker';
 import { Dispatcher, endpointDirectory } from './platform/native/dispatcher';
@@ -167,8 +166,7 @@ export async function startRootAgent(
   extendStopTimeout: (ms: number) => void,
 ): Promise<() => Promise<void>> {
   loadCertificateFilter(nativeDirectory); // before the first TLS context
-  guardTlsInput();
-  releaseClosedSessions();
+  installNodeWorkarounds();
   loadInterfaceList(nativeDirectory);
   startLingerBreaker(nativeDirectory);
   const node = await openNode(liveConfig.config, nativeDirectory);

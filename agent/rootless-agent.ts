@@ -4,8 +4,7 @@
 import { chmodSync, mkdirSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { releaseClosedSessions } from './cluster/rpc/closed-sessions';
-import { guardTlsInput } from './cluster/rpc/tls-input-guard';
+import { installNodeWorkarounds } from './cluster/rpc/node-workarounds';
 import { tryLoadCertificateFilter } from './platform/native/certificate-filter';
 import {
   loadPackageDefinition,
@@ -98,8 +97,7 @@ export async function startRootlessAgent(
   chmodSync(run, 0o700); // anyone who can reach the socket can run programs as this user
   acquireInstanceLock(run);
   const filterError = tryLoadCertificateFilter(nativeDirectory); // before the first TLS context
-  guardTlsInput();
-  releaseClosedSessions();
+  installNodeWorkarounds();
   const context = createClusterContext(config);
   const { journal, peers, gossip, log } = context;
   if (filterError !== undefined)

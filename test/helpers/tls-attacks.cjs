@@ -11,11 +11,10 @@ const path = require('node:path');
 const { Duplex } = require('node:stream');
 const { setTimeout: pause } = require('node:timers/promises');
 const tls = require('node:tls');
-const { releaseClosedSessions } = require('../../dist/agent/cluster/rpc/closed-sessions');
 const { installStreamGuard } = require('../../dist/agent/cluster/rpc/grpc-streams');
 const { FrameFilter } = require('../../dist/agent/cluster/rpc/frame-filter');
 const { createTlsServer } = require('../../dist/agent/cluster/rpc/handshake-limiter');
-const { guardTlsInput } = require('../../dist/agent/cluster/rpc/tls-input-guard');
+const { installNodeWorkarounds } = require('../../dist/agent/cluster/rpc/node-workarounds');
 const { loadCertificateFilter } = require('../../dist/agent/platform/native/certificate-filter');
 
 const CONNECTIONS = 30;
@@ -24,9 +23,8 @@ const RECORD_HEADER_BYTES = 5;
 const WINDOW_UPDATE = Buffer.from('00000408000000000000000001', 'hex');
 
 loadCertificateFilter(path.join(__dirname, '../../native/build'));
-guardTlsInput();
+installNodeWorkarounds();
 installStreamGuard();
-releaseClosedSessions();
 const pem = readFileSync(0);
 const server = createTlsServer({ cert: pem, key: pem });
 const address = () => ({ host: '127.0.0.1', port: server.address().port, rejectUnauthorized: false });

@@ -6,6 +6,7 @@ import http2, { type ServerHttp2Stream } from 'node:http2';
 import { createServer, Socket, type AddressInfo } from 'node:net';
 import { PassThrough, type Readable } from 'node:stream';
 import { Client, credentials, Server } from '@grpc/grpc-js';
+import { Subchannel } from '@grpc/grpc-js/build/src/subchannel';
 import { FrameFilter } from '../../agent/cluster/rpc/frame-filter';
 import { MessageSplitter } from '../../agent/cluster/rpc/grpc-framing';
 import { installStreamGuard } from '../../agent/cluster/rpc/grpc-streams';
@@ -13,6 +14,7 @@ import { budgetOf } from '../../agent/cluster/rpc/peer-budget';
 import { coalesceQueuedChunks } from '../../agent/platform/daemon/coalesce-chunks';
 import { FramedSocket } from '../../agent/platform/native/framed-socket';
 import { HomeTasks } from '../../agent/migration/tasks/home-tasks';
+import { eventually } from '../helpers/eventually';
 
 installStreamGuard();
 
@@ -111,6 +113,42 @@ test.each([
   jest.advanceTimersByTime(60_000);
   await once(peer, 'close');
   server.close();
+});
+
+test.each([
+  ['grants no window', { initialWindowSize: 0 }],
+  ['allows no streams', { maxConcurrentStreams: 0 }],
+])('a client destroys the stream of an ended call if the server %s', async (_title, settings) => {
+  const server = http2.createServer({ settings }).on('stream', (stream) => {
+    stream.on('error', () => undefined).resume();
+    stream.respond({ 'content-type': 'application/grpc', 'grpc-status': '14' }, { endStream: true });
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const createCall = jest.spyOn(Subchannel.prototype, 'createCall');
+  const client = new Client(
+    `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    credentials.createInsecure(),
+  );
+  try {
+    const request = Buffer.alloc(100_000);
+    const call = client.makeUnaryRequest(
+      '/a/b',
+      () => request,
+      String,
+      {},
+      () => undefined,
+    );
+    const hasEnded = once(call, 'status');
+    await eventually(() => Promise.resolve(createCall.mock.results.length), Boolean);
+    if ('maxConcurrentStreams' in settings) call.cancel();
+    await hasEnded;
+    const { http2Stream } = createCall.mock.results[0]?.value as { http2Stream: Readable };
+    await eventually(() => Promise.resolve(http2Stream.destroyed), Boolean);
+  } finally {
+    createCall.mockRestore();
+    client.close();
+    server.close();
+  }
 });
 
 test('a stream that pauses after every chunk delivers all bytes in order, without waiting for more', async () => {

@@ -3,8 +3,10 @@
 //   runs. That rejection throws if the client has reset the stream in the meantime.
 // - A client accepts pushed streams, but does not listen for their errors.
 // - A client waits forever for a server's handshake, even after the client has been closed.
+// - A client keeps the stream of an ended call for as long as the server withholds its window.
 import http2, {
   type ClientSessionOptions,
+  type Http2Stream,
   type IncomingHttpHeaders,
   type ServerHttp2Stream,
   type SessionOptions,
@@ -13,6 +15,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { Server } from '@grpc/grpc-js';
+import { Http2SubchannelCall } from '@grpc/grpc-js/build/src/subchannel-call';
 import { Http2SubchannelConnector } from '@grpc/grpc-js/build/src/transport';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import { exposeFilteredSocket, FrameFilter } from './frame-filter';
@@ -24,6 +27,8 @@ type StreamHandler = (interceptors: unknown, stream: ServerHttp2Stream, headers:
 
 const HANDSHAKE_TIMEOUT_MS = 60_000; // long enough for a stalled agent to be declared dead first
 const MAX_DIALED_PER_MEMBER = 64;
+const STREAM_CLOSE_TIMEOUT_MS = 1000;
+const MAX_UNSENT_FRAMES = 4096; // per connection; DATA frames do not count
 const MAX_HEADER_LENGTH = 512; // a request's longest header is a host name
 
 /** The private methods of `Server` that receive new streams, with and without channelz. */
@@ -39,7 +44,33 @@ export function installStreamGuard(): void {
   guardServers();
   guardClients();
   limitClientHandshakes();
+  destroyEndedStreams();
   omitPeerIssuers();
+}
+
+interface ClientCall {
+  readonly http2Stream: Http2Stream;
+  readonly statusOutput: boolean;
+  outputStatus: (this: ClientCall) => void;
+}
+
+function destroyEndedStreams(): void {
+  const methods = Http2SubchannelCall.prototype as unknown as ClientCall;
+  const { outputStatus } = methods;
+  methods.outputStatus = function () {
+    const { http2Stream: stream, statusOutput: hasEnded } = this;
+    outputStatus.call(this);
+    if (hasEnded || stream.destroyed) return;
+    const timer = setTimeout(destroyStream, STREAM_CLOSE_TIMEOUT_MS, stream).unref();
+    stream.once('close', () => clearTimeout(timer));
+  };
+}
+
+// nghttp2 keeps the queued frames of a destroyed stream, for example while the server allows no streams at all.
+function destroyStream(stream: Http2Stream): void {
+  const { session } = stream;
+  stream.destroy();
+  if ((session?.state.outboundQueueSize ?? 0) > MAX_UNSENT_FRAMES) session?.destroy();
 }
 
 interface Connector {
