@@ -6,6 +6,7 @@
 #include "cluster-proc/fuse-mount.h"
 
 #include "lib/errors.h"
+#include "lib/exempt-mounts.h"
 #include "lib/passed-descriptor.h"
 
 #include <errno.h>
@@ -26,8 +27,8 @@ int mount_fuse_view(const char *directory) {
     snprintf(options, sizeof options,
              "fd=%d,rootmode=40555,user_id=%u,group_id=%u,allow_other,default_permissions", device, geteuid(),
              getegid());
-    if (mount("krg", directory, "fuse.krg-procfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_RDONLY | MS_NOATIME,
-              options) == 0)
+    if (exempt_mount("krg", directory, "fuse.krg-procfs",
+                     MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_RDONLY | MS_NOATIME, options) == 0)
         return device;
     int saved_errno = errno;
     close(device);

@@ -83,12 +83,13 @@ static void finish_waiter(struct waiter *waiter) {
 /*
  * Neither open(2) with O_PATH nor root's fstatfs(2) sends a request to homefs. If the caller has been killed,
  * `tid` can name another thread. The kernel then ignores the result, and homefs acts only on a thread that is
- * itself inside flock(2).
+ * itself inside such a call.
  */
 static void handle_request(struct flock_request request) {
     char path[64];
     struct statfs file_system;
-    snprintf(path, sizeof path, "/proc/%d/fd/%d", request.tid, request.fd);
+    if (request.creates_namespace) snprintf(path, sizeof path, "/proc/%d/root", request.tid);
+    else snprintf(path, sizeof path, "/proc/%d/fd/%d", request.tid, request.fd);
     const int directory = open(path, O_PATH | O_DIRECTORY);
     if (directory < 0) return reply(request, errno == ENOMEM || errno == ENFILE ? ENOLCK : PERFORM_LOCALLY);
     if (fstatfs(directory, &file_system) == 0 && file_system.f_type == FUSE_SUPER_MAGIC)

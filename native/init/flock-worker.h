@@ -2,13 +2,14 @@
  * Decides the flock(2) calls that a guest's seccomp filter reports (lib/notify-filter.h), on kernels without
  * the hook of flock-hook.h. The kernel performs a call for anything but a directory of homefs. For such a
  * directory, the worker asks homefs to hold the call while the tree returns home
- * (homefs/remote/held-calls.h).
+ * (homefs/remote/held-calls.h). The creation of a mount namespace is held like a lock on the root directory.
  *
  * Every way to inspect another process's descriptor can block on that process or on its file system, so
  * krg-init inspects none. Each filter has its own worker process, from the first flock(2) until the filter's
  * last process exits. A blocked or flooded worker therefore delays only the locks of one tree.
  */
 #pragma once
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -20,6 +21,7 @@ struct flock_request {
     uint64_t notification;
     pid_t tid;
     int fd, result;
+    bool creates_namespace; /* clone(2) or unshare(2); `fd` is unused */
 };
 
 /*

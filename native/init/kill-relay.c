@@ -1,4 +1,4 @@
-/* Relays the guests' kill(2) calls to the agent, and flock(2) calls to a worker. See kill-relay.h. */
+/* Relays the guests' kill(2) calls to the agent, and other calls to a worker. See kill-relay.h. */
 #include "init/kill-relay.h"
 
 #include "init/flock-worker.h"
@@ -32,7 +32,7 @@ enum { WATCH_OWN = AGENT_POLLS, WATCH_NEW_FILTERS, WATCH_FILTERS };
 struct call {
     struct call *next;
     uint64_t notification;
-    bool is_flock; /* otherwise kill(2), with the following members */
+    bool is_for_worker; /* otherwise kill(2), with the following members */
     KillCall message;
     bool is_sent;
 };
@@ -80,10 +80,11 @@ static void add_call(struct filter *filter, struct call *call) {
     filter->call_count++;
 }
 
-static void receive_flock(struct filter *filter, const struct seccomp_notif *notification) {
+static void pass_to_worker(struct filter *filter, const struct seccomp_notif *notification) {
     const struct flock_request request = {.notification = notification->id,
                                           .tid = (pid_t)notification->pid,
-                                          .fd = (int)notification->data.args[0]};
+                                          .fd = (int)notification->data.args[0],
+                                          .creates_namespace = notification->data.nr != SYS_flock};
     struct call *call = malloc(sizeof *call);
     if (filter->worker < 0) filter->worker = start_flock_worker(MAX_CALLS_PER_FILTER);
     if (call == NULL || send(filter->worker, &request, sizeof request, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) {
@@ -91,20 +92,20 @@ static void receive_flock(struct filter *filter, const struct seccomp_notif *not
         answer(filter, notification->id, ENOLCK);
         return;
     }
-    *call = (struct call){.notification = notification->id, .is_flock = true};
+    *call = (struct call){.notification = notification->id, .is_for_worker = true};
     add_call(filter, call);
 }
 
-/* Fails the worker's pending calls. The next flock(2) starts a new worker. */
+/* Fails the worker's pending calls. The next call starts a new worker. */
 static void close_worker(struct filter *filter) {
     for (struct call **link = &filter->calls; *link != NULL;)
-        if ((*link)->is_flock) finish_call(filter, link, ENOLCK);
+        if ((*link)->is_for_worker) finish_call(filter, link, ENOLCK);
         else link = &(*link)->next;
     if (filter->worker >= 0) close(filter->worker);
     filter->worker = -1;
 }
 
-static void receive_flock_result(struct filter *filter) {
+static void receive_worker_result(struct filter *filter) {
     struct flock_request reply;
     if (recv(filter->worker, &reply, sizeof reply, MSG_DONTWAIT) != sizeof reply) return close_worker(filter);
     for (struct call **link = &filter->calls; *link != NULL; link = &(*link)->next)
@@ -164,7 +165,7 @@ static void receive_call(struct filter *filter) {
     static uint32_t last_id;
     struct seccomp_notif notification = {0};
     if (ioctl(filter->fd, SECCOMP_IOCTL_NOTIF_RECV, &notification) != 0) return;
-    if (notification.data.nr == SYS_flock) return receive_flock(filter, &notification);
+    if (notification.data.nr != SYS_kill) return pass_to_worker(filter, &notification);
     const pid_t tid = (pid_t)notification.pid;
     KillCall message = *CONTROL(kill_call, .id = ++last_id, .target = (uint32_t)notification.data.args[0],
                                 .signal = (uint32_t)notification.data.args[1]);
@@ -194,7 +195,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     KillResult *result = frame->type == FRAME_KILL_RESULT ? UNPACK(kill_result, frame) : NULL;
     for (struct filter *filter = filters; result != NULL && filter < filters + filter_count; filter++)
         for (struct call **link = &filter->calls; *link != NULL; link = &(*link)->next)
-            if (!(*link)->is_flock && (*link)->message.id == result->id) {
+            if (!(*link)->is_for_worker && (*link)->message.id == result->id) {
                 finish_call(filter, link, result->has_error ? (int)result->error : PERFORM_LOCALLY);
                 break;
             }
@@ -208,7 +209,7 @@ static void resend_calls(struct filter *filter) {
             finish_call(filter, link, EIO);
             continue;
         }
-        if (!(*link)->is_flock) send_call(*link);
+        if (!(*link)->is_for_worker) send_call(*link);
         link = &(*link)->next;
     }
 }
@@ -260,7 +261,7 @@ void poll_with_kill_relay(struct pollfd own, int timeout_ms) {
     next = pollfds + WATCH_FILTERS;
     for (int i = 0; i < filter_count; i++, next++) {
         if (is_new_agent) resend_calls(&filters[i]);
-        if (filters[i].worker >= 0 && (next++)->revents != 0) receive_flock_result(&filters[i]);
+        if (filters[i].worker >= 0 && (next++)->revents != 0) receive_worker_result(&filters[i]);
         if (next->revents != 0) serve_filter(&filters[i], next->revents);
         if (filters[i].fd >= 0) filters[kept++] = filters[i];
     }

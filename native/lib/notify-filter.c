@@ -1,6 +1,7 @@
-/* Builds and installs the seccomp filter for a guest's kill(2) and flock(2). See notify-filter.h. */
+/* Builds and installs the seccomp filter of a guest. See notify-filter.h. */
 #include "lib/notify-filter.h"
 
+#include "lib/exempt-mounts.h"
 #include "lib/passed-descriptor.h"
 #include "lib/root-socket.h"
 
@@ -9,6 +10,7 @@
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <poll.h>
+#include <sched.h>
 #include <sys/file.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -25,6 +27,7 @@ enum {
 #define LOAD(member) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, member))
 #define ALLOW_CALL BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
 #define REPORT_CALL BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF)
+#define DENY_CALL BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM)
 #define ALLOW_IF(comparison, value) BPF_JUMP(BPF_JMP | comparison | BPF_K, value, 0, 1), ALLOW_CALL
 #define ALLOW_UNLESS(comparison, value) BPF_JUMP(BPF_JMP | comparison | BPF_K, value, 1, 0), ALLOW_CALL
 
@@ -37,6 +40,20 @@ static int load_filter(const NotifyFilter *spec) {
         LOAD(arch),
         ALLOW_UNLESS(BPF_JEQ, AUDIT_ARCH_X86_64),
         LOAD(nr),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_clone, 1, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_unshare, 0, 7),
+        LOAD(args[0]),
+        ALLOW_UNLESS(BPF_JSET, spec->guards_mounts ? CLONE_NEWNS : 0),
+        LOAD(args[5]),
+        ALLOW_IF(BPF_JEQ, MOUNT_EXEMPTION),
+        REPORT_CALL,
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_mount, 1, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_move_mount, 0, 7),
+        BPF_STMT(BPF_LD | BPF_IMM, spec->guards_mounts != 0),
+        ALLOW_IF(BPF_JEQ, 0),
+        LOAD(args[5]),
+        ALLOW_IF(BPF_JEQ, MOUNT_EXEMPTION),
+        DENY_CALL,
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_flock, 0, 4),
         LOAD(args[1]),
         ALLOW_UNLESS(BPF_JSET, spec->reports_flock ? LOCK_SH | LOCK_EX : 0),

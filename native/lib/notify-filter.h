@@ -1,10 +1,13 @@
 /*
- * A seccomp filter that reports one or both of these calls of a guest to krg-init (init/kill-relay.h):
+ * A seccomp filter that reports some or all of these calls of a guest to krg-init (init/kill-relay.h):
  *
  * - kill(2), if the PID may belong to a process on another node. The guests' PID namespace lacks those
  *   processes, so the kernel would fail with ESRCH.
  * - flock(2), except for unlocking. The kernel would grant a lock on a directory without asking the home node
  *   (init/flock-worker.h), and a filter cannot tell a directory from a file.
+ * - clone(2) and unshare(2) with CLONE_NEWNS, so that the tree returns home first. The kernel detaches a
+ *   mount on homefs when a lookup of an ancestor fails, so a process could remove the mounts that confine
+ *   that process. A filter cannot read the flags of clone3(2), and therefore also denies new mounts.
  *
  * The filter is the guest's oldest. The filter never leaves the node: the agent removes all filters from a
  * user's images, and the next shim installs a new one.

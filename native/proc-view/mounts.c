@@ -7,6 +7,7 @@
 
 #include "cluster-proc/fuse-mount.h"
 #include "lib/errors.h"
+#include "lib/exempt-mounts.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -40,7 +41,8 @@ static int clone_mount(const char *path, unsigned flags) {
 }
 
 static void attach_mount(int tree, const char *path) {
-    if (syscall(SYS_move_mount, tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH) != 0)
+    if (syscall(SYS_move_mount, tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH, (long)MOUNT_EXEMPTION) !=
+        0)
         die(EXIT_REFUSED, "cannot mount at %s: %m", path);
     close(tree);
 }
@@ -64,11 +66,12 @@ static void unshare_mounts(void) {
     bool root = is_root();
     const uid_t uid = geteuid();
     const gid_t gid = getegid();
-    if (!root && unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0)
+    if (!root && exempt_unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0)
         die(EXIT_REFUSED,
             "only root can see the cluster's /proc on this node, because unprivileged user namespaces are disabled (check user.max_user_namespaces, kernel.unprivileged_userns_clone and AppArmor): %m");
-    if (root && unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot create a mount namespace: %m");
-    if ((root || map_own_ids(uid, gid)) && mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0) return;
+    if (root && exempt_unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot create a mount namespace: %m");
+    if ((root || map_own_ids(uid, gid)) && exempt_mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0)
+        return;
     /* Ubuntu 24.04 lets any user create the namespace, but denies all capabilities inside the namespace. */
     if (!root && (errno == EACCES || errno == EPERM))
         die(EXIT_REFUSED,
@@ -87,7 +90,7 @@ static int clone_real_proc(void) {
 int enter_empty_view(int *real_proc) {
     unshare_mounts();
     *real_proc = clone_real_proc();
-    if (mount("krg", "/proc", "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME, "mode=555") != 0)
+    if (exempt_mount("krg", "/proc", "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME, "mode=555") != 0)
         die(EXIT_REFUSED, "cannot mount over /proc: %m");
     if (mkdir("/proc/.krg", 0555) != 0 || mkdir(REAL_PROC, 0555) != 0)
         die(EXIT_REFUSED, "cannot create %s: %m", REAL_PROC);
@@ -131,8 +134,8 @@ static unsigned count_processors(void) {
 
 void mount_cpu_directories(void) {
     unsigned count = count_processors();
-    if (count == 0 ||
-        mount("krg", PROCESSORS, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME, "mode=555") != 0)
+    if (count == 0 || exempt_mount("krg", PROCESSORS, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME,
+                                   "mode=555") != 0)
         return;
     for (unsigned i = 0; i < count; i++) {
         char path[64];

@@ -6,6 +6,7 @@
 #include "proc-view/view.h"
 
 #include "lib/errors.h"
+#include "lib/exempt-mounts.h"
 #include "lib/text-files.h"
 
 #include <limits.h>
@@ -45,7 +46,7 @@ char *read_settings(const char *dotfile, const char *config_file, const char *sy
 
 FILE *create_settings(const char *variable) {
     static const char path[] = SETTINGS_DIRECTORY "/rc";
-    if (mount("krg", SETTINGS_DIRECTORY, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, "mode=700") != 0)
+    if (exempt_mount("krg", SETTINGS_DIRECTORY, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, "mode=700") != 0)
         die(EXIT_REFUSED, "cannot mount %s: %m; after an upgrade of krg, restart krgd", SETTINGS_DIRECTORY);
     FILE *file = fopen(path, "we");
     if (file == NULL) die(EXIT_REFUSED, "cannot create %s: %m", path);

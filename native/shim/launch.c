@@ -90,7 +90,7 @@ static bool enter_planned_sandbox(const struct plan *plan) {
 static bool become_user(const struct plan *plan, const struct ends *ends, int socket) {
     close_shim_descriptors(ends, socket);
     if (plan->notify_filter != NULL && !install_notify_filter(plan->notify_filter))
-        return fail("cannot install the seccomp filter for kill and flock: %s", strerror(errno));
+        return fail("cannot install the guest's seccomp filter: %s", strerror(errno));
     return enter_cgroup(plan) && apply_leadership(plan->privileged->role, ends) &&
            apply_privileged_resources(plan->privileged->resources) && enter_planned_sandbox(plan) &&
            apply_credentials(plan->privileged->credentials);

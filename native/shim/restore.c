@@ -197,7 +197,7 @@ static void keep_guest_ends(const struct ends *ends) {
 
 static const char *become_guest(const struct plan *plan) {
     if (plan->notify_filter != NULL && !install_notify_filter(plan->notify_filter))
-        return "cannot install the seccomp filter for kill and flock";
+        return "cannot install the guest's seccomp filter";
     if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
     return NULL;
 }

@@ -3,8 +3,8 @@
 //
 // - A blocked transfer returns a short count; see native/lib/short-transfers.h.
 // - A wait whose timeout is in memory fails with EINTR; see native/lib/timed-waits.h.
-// - A guest's call that would use a named pipe, a Unix socket or a directory lock waits until the tree is
-//   frozen for the recall, and then fails with EREMOTE; see native/homefs/remote/held-calls.h.
+// - A guest's call that would use a named pipe, a Unix socket, a directory lock or a new mount namespace waits
+//   until the tree is frozen for the recall, and then fails with EREMOTE; see native/homefs/remote/held-calls.h.
 import { join } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
@@ -20,8 +20,8 @@ import {
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { sandboxOf } from '../trees/tree-sandbox';
 
-// open, connect, sendto, sendmsg, bind, flock, creat, openat, sendmmsg and openat2 on x86-64
-const HELD_SYSCALLS: ReadonlySet<number> = new Set([2, 42, 44, 46, 49, 73, 85, 257, 307, 437]);
+// open, connect, sendto, sendmsg, bind, clone, flock, creat, openat, unshare, sendmmsg and openat2 on x86-64
+const HELD_SYSCALLS: ReadonlySet<number> = new Set([2, 42, 44, 46, 49, 56, 73, 85, 257, 272, 307, 437]);
 const SYSCALL = {
   read: 0,
   write: 1,

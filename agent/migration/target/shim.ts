@@ -205,6 +205,7 @@ function planNotifyFilter(
   const calls = {
     reportsKill: !isRestricted && peers.self.isUntrusted !== true,
     reportsFlock: sandbox?.hasFiles === true && readFlockDetection(config.paths.run) === 'filter',
+    guardsMounts: sandbox?.hasFiles === true && !sandbox.isConfined, // a tainted tree gets no namespaces
   };
   return killRelay.filterFor(calls, [standInPid(hasStandIn ? ppid : 0), ...processes.map(({ pid }) => pid)]);
 }

@@ -329,7 +329,7 @@ export interface GuestRecord {
   readonly sandbox?: SandboxRecord;
   /** The shim has given every process a seccomp filter (native/lib/notify-filter.h) that reports kill(2). */
   readonly hasKillFilter?: boolean;
-  /** The shim's seccomp filter reports flock(2). One filter serves both calls. */
+  /** The shim's seccomp filter reports flock(2) or new mount namespaces. One filter serves all calls. */
   readonly hasFlockFilter?: boolean;
   /** The node that serves the guest's files. Undefined for the home node. */
   readonly filesNode?: number;

@@ -59,10 +59,10 @@ export class KillRelay {
    * @param localPids the PIDs outside this node's guest range for which the kernel's answer is right
    */
   filterFor(
-    calls: Pick<NotifyFilter, 'reportsKill' | 'reportsFlock'>,
+    calls: Pick<NotifyFilter, 'reportsKill' | 'reportsFlock' | 'guardsMounts'>,
     localPids: number[],
   ): NotifyFilter | undefined {
-    if (this.link?.closed !== false || !(calls.reportsKill || calls.reportsFlock)) return undefined;
+    if (this.link?.closed !== false || !Object.values(calls).includes(true)) return undefined;
     const { low, high } = guestRange(this.node);
     const address = this.sockets.address('init-filters', this.guestNamespace.id);
     return { ...calls, address, firstGuestPid: low, lastGuestPid: high, localPids };
