@@ -21,14 +21,9 @@ function findInAncestors(entry: string, names: readonly string[]): string[] {
     .filter((path) => existsSync(path));
 }
 
-/** Returns whether any ancestor of a real path is a shared directory. */
-export function hasSharedAncestor(realPath: string): boolean {
-  return !privatePrefixesOf(realPath).includes('/');
-}
-
 /** Returns the options that stop esbuild's search for a tsconfig.json at a shared directory. */
 export function tsconfigOptions(realEntry: string): Pick<BuildOptions, 'tsconfig' | 'tsconfigRaw'> {
-  if (!hasSharedAncestor(realEntry)) return {};
+  if (privatePrefixesOf(realEntry).includes('/')) return {};
   const [tsconfig] = findInAncestors(realEntry, ['tsconfig.json', 'jsconfig.json']);
   return tsconfig === undefined ? { tsconfigRaw: '{}' } : { tsconfig };
 }

@@ -9,7 +9,6 @@ import { DirectOutput, replaceStream } from './output';
 import { parseArgument, formatResult } from './format-result';
 import { readState } from './signed-checkpoint';
 import { SharedControl } from './shared-control';
-import { hasSharedAncestor } from './shared-directories';
 import { StateFormat } from './state';
 import { WorkerTaskContext } from './context';
 import type { WorkerTask, WorkerState, ToWorker, FromWorker } from './worker-messages';
@@ -18,18 +17,8 @@ type Port = NonNullable<typeof parentPort>;
 
 type AnyTask = Task<unknown, readonly unknown[], unknown>;
 
-// `createRequire(import.meta.url)` searches the node_modules of every ancestor of this path.
-function modulePathOf(name: string): string {
-  const path = join(process.cwd(), name);
-  try {
-    return hasSharedAncestor(path) ? join('/', name) : path;
-  } catch {
-    return join('/', name); // an ancestor cannot be examined
-  }
-}
-
 function loadTask({ code, name }: WorkerTask): AnyTask {
-  const path = modulePathOf(name);
+  const path = join(process.cwd(), name);
   const module = new Module(path) as Module & { _compile: (code: string, path: string) => void };
   module._compile(Buffer.from(code).toString(), path); // like require(), including source map support
   const exported = module.exports as { default?: Partial<AnyTask> } & Partial<AnyTask>;

@@ -115,9 +115,22 @@ static void send_locked(const struct fuse_in_header *in) {
     }
 }
 
+/*
+ * Completes the copy of a request that has been sent, unless the reply has arrived. Only a resend needs a
+ * write's data, so the copy can overlap with the home's work. The caller holds `send_lock`.
+ */
+static void keep_rest_locked(uint64_t unique, const struct fuse_in_header *in, size_t offset) {
+    pthread_mutex_lock(&state_lock);
+    struct pending_request *pending = *find_locked(unique);
+    if (pending != NULL) memcpy((char *)&pending->in + offset, (const char *)in + offset, in->len - offset);
+    pthread_mutex_unlock(&state_lock);
+}
+
 /* Records a request as pending, and sends the request to the home. */
 static void forward_request(struct fuse_in_header *in, uint64_t kernel_unique, uint32_t tree_pid) {
     uint32_t thread = in->pid;
+    const uint64_t unique = in->unique;
+    const size_t head_bytes = in->opcode == FUSE_WRITE ? sizeof *in + sizeof(struct fuse_write_in) : in->len;
     in->pid = tree_pid;
     pthread_mutex_lock(&send_lock);
     if (expects_reply(in->opcode)) {
@@ -128,7 +141,7 @@ static void forward_request(struct fuse_in_header *in, uint64_t kernel_unique, u
         pending->since_us = now_us();
         pending->interrupted = false;
         pending->blocks_caller = kernel_unique != 0 && counts_as_wait(in->opcode);
-        memcpy(&pending->in, in, in->len);
+        memcpy(&pending->in, in, head_bytes);
         pthread_mutex_lock(&state_lock);
         struct pending_request **at = find_locked(in->unique);
         pending->sequence = sequence++;
@@ -140,6 +153,7 @@ static void forward_request(struct fuse_in_header *in, uint64_t kernel_unique, u
     }
     in->unique |= kernel_unique & RESEND_BIT;
     send_locked(in);
+    if (head_bytes < in->len) keep_rest_locked(unique, in, head_bytes);
     pthread_mutex_unlock(&send_lock);
 }
 
