@@ -17,9 +17,14 @@ type Port = NonNullable<typeof parentPort>;
 
 type AnyTask = Task<unknown, readonly unknown[], unknown>;
 
+// Imports at run time and `__dirname` start here. The sources exist only on the home node, and another user may
+// control their path on this node, or the working directory.
+const MODULE_DIRECTORY = '/nonexistent/krg/task';
+
 function loadTask({ code, name }: WorkerTask): AnyTask {
-  const path = join(process.cwd(), name);
+  const path = join(MODULE_DIRECTORY, name);
   const module = new Module(path) as Module & { _compile: (code: string, path: string) => void };
+  module.filename = path; // without a file name, relative imports start at the working directory
   module._compile(Buffer.from(code).toString(), path); // like require(), including source map support
   const exported = module.exports as { default?: Partial<AnyTask> } & Partial<AnyTask>;
   const task = exported.default ?? exported;

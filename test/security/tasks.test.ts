@@ -63,15 +63,18 @@ test("starts nothing in a directory that another user has created at the caller'
   expect(stderr).toContain('belongs to another user');
 }, 60_000);
 
-test('loads no package at run time from a shared ancestor of the working directory', async () => {
+test('loads no module at run time from the working directory or its ancestors', async () => {
   const base = '/run/krg-packages';
   const task = `import { createRequire } from 'node:module';
-    export default { init: () => 0, run: () => createRequire(import.meta.url)('planted') };`;
-  const create = `mkdir -m 1777 ${base}; cd ${base}; mkdir node_modules work; cat >work/task.mjs
-    echo 'module.exports = 1' >node_modules/planted.js`;
+    const attempt = (load, name) => { try { return load(name); } catch (error) { return error.code; } };
+    const run = () => [require, createRequire(import.meta.url)].flatMap((load) =>
+      ['planted', './planted.js', __dirname + '/planted.js'].map((name) => attempt(load, name))).join(' ');
+    export default { init: () => 0, run };`;
+  const create = `mkdir ${base}; cd ${base}; mkdir node_modules work; cat >task.mjs
+    echo 'module.exports = "planted"' | tee node_modules/planted.js work/planted.js`;
   await lab.output('n1', ['sh', '-c', create], { stdin: task });
-  const { stderr } = await asUser(lab, 'n1', `cd ${base}/work; krgrun --node n1 --task task.mjs`);
-  expect(stderr).toContain("Cannot find module 'planted'");
+  const { stdout } = await asUser(lab, 'n1', `cd ${base}/work; krgrun --node n1 --task ../task.mjs`);
+  expect(stdout).toMatch(/^(MODULE_NOT_FOUND\s){6}$/);
 });
 
 test("runs a task with its user's limits, priority and directory permissions, also remotely", async () => {
