@@ -11,6 +11,8 @@ const path = require('node:path');
 const { Duplex } = require('node:stream');
 const { setTimeout: pause } = require('node:timers/promises');
 const tls = require('node:tls');
+const grpc = require('@grpc/grpc-js');
+const { Subchannel } = require('@grpc/grpc-js/build/src/subchannel');
 const { installStreamGuard } = require('../../dist/agent/cluster/rpc/grpc-streams');
 const { FrameFilter } = require('../../dist/agent/cluster/rpc/frame-filter');
 const { createTlsServer } = require('../../dist/agent/cluster/rpc/handshake-limiter');
@@ -20,6 +22,8 @@ const { loadCertificateFilter } = require('../../dist/agent/platform/native/cert
 const CONNECTIONS = 30;
 const HANDSHAKE_RECORD = 22;
 const RECORD_HEADER_BYTES = 5;
+const SETTINGS = '000000040000000000';
+const GOAWAY = '0000080700000000000000000000000000';
 const WINDOW_UPDATE = Buffer.from('00000408000000000000000001', 'hex');
 
 loadCertificateFilter(path.join(__dirname, '../../native/build'));
@@ -68,7 +72,29 @@ async function connectVerified() {
   return socket;
 }
 
+/** Answers each connection with `frames`, and reports the error of one gRPC call. */
+async function callScriptedServer(frames) {
+  const options = { cert: pem, key: pem, ALPNProtocols: ['h2'] };
+  const scripted = tls.createServer(options, (socket) => socket.on('error', () => {}).write(frames, 'hex'));
+  await once(scripted.listen(0, '127.0.0.1'), 'listening');
+  const credentials = grpc.credentials.createSsl(null, null, null, { rejectUnauthorized: false });
+  const client = new grpc.Client(`127.0.0.1:${scripted.address().port}`, credentials, {
+    'grpc.ssl_target_name_override': 'node',
+  });
+  client.makeUnaryRequest('/a/b', Buffer.from, String, '', ({ details }) => report(details));
+}
+
 const ATTACKS = {
+  earlyGoaway: () => callScriptedServer(SETTINGS + GOAWAY),
+
+  // Stands for any other state in which a connection seems ready, but opens no stream.
+  unusableConnection() {
+    Subchannel.prototype.createCall = () => {
+      throw new Error('unusable');
+    };
+    return callScriptedServer(SETTINGS);
+  },
+
   async falseIssuer() {
     presentChain('node', `extendedKeyUsage=1.2${'.1'.repeat(600)}`);
     report((await connectVerified()).getPeerCertificate().subject.CN);

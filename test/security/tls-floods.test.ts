@@ -126,3 +126,10 @@ test('keeps at most 64 outgoing connections to an untrusted node', async () => {
 test('frees closed HTTP/2 sessions whose settings the peer has not acknowledged', async () => {
   expect(Number(await attack('unacknowledgedSettings'))).toBeLessThan(5); // of 30
 });
+
+test.each([
+  ['earlyGoaway', 'closed the connection after the handshake'],
+  ['unusableConnection', 'unusable'],
+])('a call fails, and is not retried forever, in the attack %s', async (name, error) => {
+  expect(await attack(name)).toContain(error);
+});

@@ -4,8 +4,10 @@
 // - A client accepts pushed streams, but does not listen for their errors.
 // - A client waits forever for a server's handshake, even after the client has been closed.
 // - A client keeps the stream of an ended call for as long as the server withholds its window.
+// - A client misses a GOAWAY that follows the handshake immediately, and then retries its call in an endless loop.
 import http2, {
   type ClientSessionOptions,
+  type Http2Session,
   type Http2Stream,
   type IncomingHttpHeaders,
   type ServerHttp2Stream,
@@ -15,6 +17,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { Server } from '@grpc/grpc-js';
+import { RetryingCall } from '@grpc/grpc-js/build/src/retrying-call';
 import { Http2SubchannelCall } from '@grpc/grpc-js/build/src/subchannel-call';
 import { Http2SubchannelConnector } from '@grpc/grpc-js/build/src/transport';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
@@ -27,6 +30,7 @@ type StreamHandler = (interceptors: unknown, stream: ServerHttp2Stream, headers:
 
 const HANDSHAKE_TIMEOUT_MS = 60_000; // long enough for a stalled agent to be declared dead first
 const MAX_DIALED_PER_MEMBER = 64;
+const MAX_ATTEMPTS = 8; // per call
 const STREAM_CLOSE_TIMEOUT_MS = 1000;
 const MAX_UNSENT_FRAMES = 4096; // per connection; DATA frames do not count
 const MAX_HEADER_LENGTH = 512; // a request's longest header is a host name
@@ -44,6 +48,7 @@ export function installStreamGuard(): void {
   guardServers();
   guardClients();
   limitClientHandshakes();
+  limitRetries();
   destroyEndedStreams();
   omitPeerIssuers();
 }
@@ -76,7 +81,10 @@ function destroyStream(stream: Http2Stream): void {
 interface Connector {
   handshakeTimer?: NodeJS.Timeout;
   tcpConnect: (this: Connector, ...args: unknown[]) => Promise<Socket>;
-  connect: (this: Connector, ...args: unknown[]) => Promise<unknown>;
+  connect: (
+    this: Connector,
+    ...args: unknown[]
+  ) => Promise<{ readonly disconnectHandled: boolean; readonly session: Http2Session }>;
 }
 
 // The handshake consists of TLS and the server's first SETTINGS frame. A connector makes one attempt at a time.
@@ -89,8 +97,26 @@ function limitClientHandshakes(): void {
     this.handshakeTimer = setTimeout(abort, HANDSHAKE_TIMEOUT_MS).unref();
     return socket;
   };
-  methods.connect = function (...args) {
-    return connect.apply(this, args).finally(() => clearTimeout(this.handshakeTimer));
+  methods.connect = async function (...args) {
+    const transport = await connect.apply(this, args).finally(() => clearTimeout(this.handshakeTimer));
+    if (!transport.disconnectHandled) return transport;
+    transport.session.destroy();
+    throw new Error('the server closed the connection after the handshake');
+  };
+}
+
+interface Retries {
+  readonly underlyingCalls: readonly unknown[];
+  handleChildStatus: (this: Retries, status: object, index: number) => void;
+}
+
+// grpc-js repeats a call that has not left the client without a limit, and without yielding to the event loop.
+function limitRetries(): void {
+  const methods = RetryingCall.prototype as unknown as Retries;
+  const { handleChildStatus } = methods;
+  methods.handleChildStatus = function (status, index) {
+    const isLast = this.underlyingCalls.length >= MAX_ATTEMPTS;
+    handleChildStatus.call(this, isLast ? { ...status, progress: 'DROP' } : status, index);
   };
 }
 
