@@ -114,7 +114,9 @@ export async function fetchRemoteCheckpoint(
   ): Promise<void> => {
     await agent.failpoints.trigger('home-savepoint');
     // Only once, because the remote node can repeat the request.
-    await (owners ??= findPathOwners(agent, fileUserOf(homeFacts), reopened));
+    // For a tree with the remote node's files, the owners of the same paths on this node prove nothing.
+    if (homeFacts?.nodeFiles !== true)
+      await (owners ??= findPathOwners(agent, fileUserOf(homeFacts), reopened));
     // The copies serve a restart on this node, which a tainted tree never gets.
     if (isJobCheckpoint(request) && homeFacts?.taint === undefined)
       await copyReadWriteFiles(agent, copies, node, homeFacts, names);

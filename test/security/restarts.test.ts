@@ -66,6 +66,17 @@ test('allows one checkpoint copy per user at a time, and finishes the restart af
   await restarting.result();
 }, 60_000);
 
+test("does not restart a program with another node's files in a third user's directory", async () => {
+  const directory = '/tmp/node-files';
+  await lab.output('n1', ['install', '-d', '-o', '52302', directory]);
+  const program = `mkdir ${directory}; cd ${directory}; echo $$; exec sleep 1000`;
+  const run = startAsUser(lab, 'n1', `exec krgrun --node n2 --files node sh -c '${program}'`);
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
+  await asUser(lab, 'n1', `checkpoint --kill ${pid}`);
+  await run.result();
+  expect((await asUser(lab, 'n1', `timeout 20 restart ${pid}`)).stderr).toContain('path-taken-over');
+});
+
 test.each(['checkpoint --kill PID', 'migrate PID n2'])(
   "`%s` that has waited for a checkpoint leaves root's later process with that PID alone",
   async (command) => {
