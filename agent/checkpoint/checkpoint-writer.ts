@@ -77,6 +77,7 @@ import { assertNoneKilled, type TreeFacts } from '../migration/preflight/tree-fa
 import { isServiceConnection } from '../platform/linux/sockets';
 import { tracedThreadReason } from '../migration/preflight/traced-threads';
 import { readWaits } from '../migration/source/thread-waits';
+import { countNotifyFilters } from '../migration/trees/nested-trees';
 import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
 import { WarmWorkers } from '../platform/criu/warm-workers';
 import { assertTreeOwner } from '../platform/native/may-signal';
@@ -455,6 +456,7 @@ export class CheckpointWriter {
     const dumpFacts = {
       imageUser: withHomeIds(agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
+      hasShimFilter: countNotifyFilters(agent, root.outerPid) > 0,
       waits: threads,
       isLazy: false,
       areSameFiles: false,

@@ -33,7 +33,8 @@ static struct waiter {
 static int waiter_count, init_socket;
 
 static void reply(struct flock_request request, int result) {
-    request.result = result;
+    /* Continuing a call would override a SECCOMP_RET_TRACE of the program's own filter. */
+    request.result = request.creates_namespace && result == PERFORM_LOCALLY ? WRONG_NODE : result;
     send(init_socket, &request, sizeof request, MSG_NOSIGNAL);
 }
 

@@ -32,10 +32,10 @@ enum {
 #define ALLOW_UNLESS(comparison, value) BPF_JUMP(BPF_JMP | comparison | BPF_K, value, 1, 0), ALLOW_CALL
 
 /*
- * Returns the listener, or -1. A signal can interrupt a reported call before krg-init has received the call,
- * so the filter itself allows the calls for the PIDs that are known to be local.
+ * Returns the listener (0 without one), or -1. A signal can interrupt a reported call before krg-init has
+ * received the call, so the filter itself allows the calls for the PIDs that are known to be local.
  */
-static int load_filter(const NotifyFilter *spec) {
+static int load_filter(const NotifyFilter *spec, bool has_listener) {
     const struct sock_filter head[] = {
         LOAD(arch),
         ALLOW_UNLESS(BPF_JEQ, AUDIT_ARCH_X86_64),
@@ -43,7 +43,7 @@ static int load_filter(const NotifyFilter *spec) {
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_clone, 1, 0),
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_unshare, 0, 7),
         LOAD(args[0]),
-        ALLOW_UNLESS(BPF_JSET, spec->guards_mounts ? CLONE_NEWNS : 0),
+        ALLOW_UNLESS(BPF_JSET, spec->guards_mounts && has_listener ? CLONE_NEWNS : 0),
         LOAD(args[5]),
         ALLOW_IF(BPF_JEQ, MOUNT_EXEMPTION),
         REPORT_CALL,
@@ -75,15 +75,15 @@ static int load_filter(const NotifyFilter *spec) {
         memcpy(code + program.len, rule, sizeof rule);
     }
     code[program.len++] = (struct sock_filter)REPORT_CALL;
-    const unsigned flags =
-        SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_SPEC_ALLOW | WAIT_KILLABLE_RECV;
+    const unsigned flags = SECCOMP_FILTER_FLAG_SPEC_ALLOW |
+                           (has_listener ? SECCOMP_FILTER_FLAG_NEW_LISTENER | WAIT_KILLABLE_RECV : 0);
     return (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
 }
 
 bool can_install_notify_filter(void) {
     int status = 1;
     const pid_t child = fork();
-    if (child == 0) _exit(load_filter(CONTROL(notify_filter, .n_local_pids = 0)) < 0);
+    if (child == 0) _exit(load_filter(CONTROL(notify_filter, .n_local_pids = 0), true) < 0);
     return child > 0 && waitpid(child, &status, 0) == child && status == 0;
 }
 
@@ -106,7 +106,9 @@ static bool pass_listener(int socket, int listener) {
 }
 
 bool install_notify_filter(const NotifyFilter *spec) {
-    const int listener = load_filter(spec), socket = listener < 0 ? -1 : connect_to_init(spec->address);
+    if (spec->address == NULL) return load_filter(spec, false) == 0;
+    const int listener = load_filter(spec, true);
+    const int socket = listener < 0 ? -1 : connect_to_init(spec->address);
     if (socket < 0 || !pass_listener(socket, listener)) return false;
     close(socket);
     close(listener);

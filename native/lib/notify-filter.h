@@ -9,8 +9,8 @@
  *   mount on homefs when a lookup of an ancestor fails, so a process could remove the mounts that confine
  *   that process. A filter cannot read the flags of clone3(2), and therefore also denies new mounts.
  *
- * The filter is the guest's oldest. The filter never leaves the node: the agent removes all filters from a
- * user's images, and the next shim installs a new one.
+ * The filter is the guest's oldest. The filter never leaves the node: the agent removes the filter from the
+ * images, and the next shim installs a new one.
  */
 #pragma once
 #include "lib/control.h"

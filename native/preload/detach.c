@@ -67,6 +67,10 @@ long ptrace(enum __ptrace_request request, ...) {
         reenter_marked_call(pid);
     }
     long result = preload_syscall(SYS_ptrace, (long)request, pid, address, is_peek ? (long)&peeked : data);
+    /* Under the shim's filter, CRIU cannot suspend filters. The only restored one is krgrun's, which CRIU
+     * tolerates. */
+    if (request == PTRACE_SETOPTIONS && result == -EPERM)
+        result = preload_syscall(SYS_ptrace, (long)request, pid, address, data & ~PTRACE_O_SUSPEND_SECCOMP);
     if (request == PTRACE_DETACH && result == -ESRCH) result = 0;
     if (!is_peek || result < 0) return preload_set_errno(result);
     *__errno_location() = 0; /* -1 is a valid word, so callers check errno */

@@ -3,6 +3,7 @@
 // boundaries in a pipe, the process of a pidfd, and kinds of files that CRIU would restore wrongly.
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
+import { O_PATH } from '../../platform/criu/image-root-opened';
 import { listTasks, MAX_WATCHED, readStat, type Mount, type ProcFd } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
@@ -165,11 +166,17 @@ export function nodeFileReason(
     const { type = '', root = '' } = mounts.get(fd.mountId) ?? {};
     if (CGROUP_TYPE.test(type)) return true;
     if (type !== 'proc') return false;
+    if (isProcHandle(fd, root)) return false;
     if (!fd.link.startsWith('/proc/') || /\/mem( \(deleted\))?$/.test(fd.link)) return true;
     const [, subject] = (root === '/' && /^\/proc\/(\d+)(\/|$)/.exec(fd.link)) || [];
     return subject !== undefined && !treePids.has(Number(subject));
   });
   return found && refusal('kernel-file-open', { pid: found.pid, fd: found.fd.fd, path: found.fd.link });
+}
+
+// An O_PATH descriptor of /proc itself, as bwrap holds one, has no position and names no process.
+function isProcHandle({ link, flags }: ProcFd, mountRoot: string): boolean {
+  return link === '/proc' && mountRoot === '/' && (flags & O_PATH) !== 0;
 }
 
 /** Returns whether the descriptor was created by inotify_init(2). */

@@ -14,6 +14,7 @@ import { listTasks, readProcLink } from '../../platform/linux/proc/proc';
 import { processRef, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
 import {
   FrozenSyscallReader,
+  readThreadSyscall,
   readVoluntarySwitches,
   type ThreadSyscall,
 } from '../../platform/linux/proc/threads';
@@ -66,6 +67,11 @@ export interface RepairedCalls {
    * wakes all threads of the process, so `SleepTimes` no longer knows these times.
    */
   readonly sleepStartsMs: ReadonlyMap<number, number>;
+}
+
+/** Returns whether a process's main thread is blocked in a call that homefs may be holding for a recall. */
+export function mayBeInHeldCall({ kind, outerPid }: NodeProcess): boolean {
+  return kind === 'guest' && HELD_SYSCALLS.has(readThreadSyscall(outerPid, outerPid)?.number ?? -1);
 }
 
 /**

@@ -24,7 +24,7 @@ import {
 } from '../../platform/criu/image-prctl';
 import { readProcessFlags, setProcessFlags } from '../../platform/criu/image-process-flags';
 import { coreOf, isStopped, pendingSignals } from '../../platform/criu/image-signals';
-import { hasSecurebits } from '../../platform/criu/unprivileged-images';
+import { hasSecurebits, removeOldestFilter } from '../../platform/criu/unprivileged-images';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../platform/criu/image-timers';
 import { setZombieStatus } from '../../platform/criu/image-zombies';
 import type { CriuWorker } from '../../platform/criu/worker';
@@ -68,6 +68,8 @@ export interface DumpInputs {
   readonly foreignMountFiles: ReadonlyMap<string, string>;
   /** True if the tree has an inotify instance. */
   readonly usesInotify: boolean;
+  /** True if the processes have the shim's seccomp filter. */
+  readonly hasShimFilter: boolean;
   /**
    * The descriptors whose file locks migrate with the tree. `locks` lists further locks to write into the
    * images, such as those reported by the home node, and takes precedence over CRIU's own entries.
@@ -103,6 +105,7 @@ export async function runDump(
     areSameFiles,
     foreignMountFiles,
     usesInotify,
+    hasShimFilter,
     transferredLocks,
     locks,
     procMemory,
@@ -158,10 +161,16 @@ export async function runDump(
   const rejection = isOriginal ? recordDumpedState(frozen, tree, isGuest) : undefined;
   patchWaitsInImages(tree.directory, waits);
   fixEventDescriptors(tree.directory, usesInotify);
+  removeShimFilter(tree.directory, criu.owner, hasShimFilter);
   recordZombieStatuses(tree, isGuest);
   recordProcessFlags(tree, isGuest);
   rearmAllDueTimers(tree, isGuest);
   return rejection ?? imagesReason(tree, imageUser, waits.keys());
+}
+
+// A user's CRIU cannot read filters, and the target removes their placeholders.
+function removeShimFilter(directory: string, owner: Owner, hasShimFilter: boolean): void {
+  if (hasShimFilter && owner.kind === 'root') removeOldestFilter(directory);
 }
 
 function fixEventDescriptors(directory: string, usesInotify: boolean): void {

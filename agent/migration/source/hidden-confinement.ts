@@ -6,7 +6,7 @@
 // cases: an unprivileged thread needs no_new_privs to enter a domain.
 //
 // krgrun's seccomp filter blocks Landlock, so a process with a filter needs no check. The preflight refuses all
-// other filters, except the shim's filter for kill(2), which does not block Landlock and so does not count.
+// other filters, except the shim's filter, which does not block Landlock and so does not count.
 import { constants } from 'node:os';
 import type { Refusal } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
@@ -24,6 +24,7 @@ import {
 } from '../../platform/native/confinement-probe';
 import { hasEnded } from '../preflight/tree-facts';
 import { countNotifyFilters } from '../trees/nested-trees';
+import { mayBeInHeldCall } from './cut-calls';
 import type { FrozenTree } from './frozen-trees';
 import { recordRunningWait, type ThreadWait } from './thread-waits';
 
@@ -63,20 +64,20 @@ export async function checkForLandlock(agent: Dependencies, root: NodeProcess): 
       if (needsProbe(tid, notifyFilters, outsider)) tids.push(tid);
     }
     if (tids.length === 0) continue;
+    // A call that waits for a recall ends only with the freeze, so the thread cannot stop for a probe.
+    if (mayBeInHeldCall(process) && isCoveredByDump(process, outsider)) continue;
     await probeThreads(agent, process, tids);
     probed.add(keyOf(process));
   }
   return () => {
     const finalOutsider = outsiderOf(agent, root);
-    const isLeftToDump = ({ outerPid }: NodeProcess): boolean =>
-      listTasks(outerPid).length === 1 && credentialsIn(readStatusText(outerPid)) === finalOutsider;
     const missed = agent.table
       .treeOf(root)
       .find(
         (process) =>
           !probed.has(keyOf(process)) &&
           needsProbe(process.outerPid, notifyFilters, finalOutsider) &&
-          !isLeftToDump(process) &&
+          !isCoveredByDump(process, finalOutsider) &&
           !hasEnded(process),
       );
     if (missed !== undefined)
@@ -84,6 +85,10 @@ export async function checkForLandlock(agent: Dependencies, root: NodeProcess): 
         refusal('landlock-unknown', { pid: missed.pid, error: 'the process started during the check' }),
       );
   };
+}
+
+function isCoveredByDump({ outerPid }: NodeProcess, outsider: string | undefined): boolean {
+  return listTasks(outerPid).length === 1 && credentialsIn(readStatusText(outerPid)) === outsider;
 }
 
 async function probeThreads(agent: Dependencies, process: NodeProcess, tids: number[]): Promise<void> {

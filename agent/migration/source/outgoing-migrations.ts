@@ -40,7 +40,7 @@ import {
 } from '../common/choose-mode';
 import { pagesId } from '../../platform/native/native-link';
 import { endGuestProcess } from '../trees/end-process';
-import { isTreeRoot } from '../trees/nested-trees';
+import { countNotifyFilters, isTreeRoot } from '../trees/nested-trees';
 import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import { checkAffinity } from '../preflight/node-affinity';
 import type { DirectSignals } from './direct-signals';
@@ -451,6 +451,7 @@ export class OutgoingMigrations {
     const dumpInputs = {
       imageUser: withHomeIds(this.agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
+      hasShimFilter: countNotifyFilters(this.agent, root.outerPid) > 0,
       waits,
       isLazy: lazy.length > 0,
       areSameFiles,

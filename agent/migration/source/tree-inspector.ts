@@ -409,8 +409,7 @@ export class TreeInspector {
   }
 
   private whyGuestStays(root: NodeProcess, { maps, user }: TreeFacts): Refusal | undefined {
-    // Root's images would keep the shim's seccomp filter, and the restored filter would have no listener.
-    if (user === 'root' && countNotifyFilters(this.agent, root.outerPid) > 0)
+    if (user === 'root' && (enclosingGuestOf(this.agent, root)?.record.user?.uid ?? 0) !== 0)
       return refusal('elevated-program', { pid: root.pid });
     return namelessMappingReason(root, maps) ?? this.incompleteMemory(root) ?? this.whyAtFileServerNode(root);
   }

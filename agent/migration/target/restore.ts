@@ -254,7 +254,7 @@ function buildGuestRecord(
     isPaused: true,
     user: { uid, gid },
     hasKillFilter: notifyFilter?.reportsKill === true,
-    hasFlockFilter: notifyFilter !== undefined && (notifyFilter.reportsFlock || notifyFilter.guardsMounts),
+    hasShimFilter: notifyFilter !== undefined,
     openDirectories: description.openDirectories,
     cpuFeatures: description.cpuFeatures,
     codeAddresses: description.code,

@@ -194,18 +194,18 @@ function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
   return `guests/${pid}.${generation}/${description.processes[0]?.capabilities || 'none'}`;
 }
 
-// Root's CRIU cannot restore a tree's own filters while it has a filter itself. Tainted trees, mapped users and
-// untrusted nodes may not signal the processes of other nodes.
+// Tainted trees, mapped users and untrusted nodes may not signal the processes of other nodes. Root's filter only
+// guards mounts.
 function planNotifyFilter(
   { config, killRelay, peers }: Dependencies,
   { description: { processes, ppid, hasStandIn }, owner, sandbox }: ShimPlan,
 ): NotifyFilter | undefined {
-  if (owner.kind === 'root') return undefined;
-  const isRestricted = sandbox?.isConfined === true || sandbox?.mappedUid !== undefined;
+  const { hasFiles = false, isConfined = false, mappedUid } = sandbox ?? {};
+  const isUser = owner.kind === 'user';
   const calls = {
-    reportsKill: !isRestricted && peers.self.isUntrusted !== true,
-    reportsFlock: sandbox?.hasFiles === true && readFlockDetection(config.paths.run) === 'filter',
-    guardsMounts: sandbox?.hasFiles === true && !sandbox.isConfined, // a tainted tree gets no namespaces
+    reportsKill: isUser && !isConfined && mappedUid === undefined && peers.self.isUntrusted !== true,
+    reportsFlock: isUser && hasFiles && readFlockDetection(config.paths.run) === 'filter',
+    guardsMounts: hasFiles && !isConfined, // a tainted tree gets no namespaces
   };
   return killRelay.filterFor(calls, [standInPid(hasStandIn ? ppid : 0), ...processes.map(({ pid }) => pid)]);
 }

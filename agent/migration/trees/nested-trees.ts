@@ -45,15 +45,15 @@ export function enclosingGuestOf(
 }
 
 /**
- * Returns the number of seccomp filters that the shim has installed for kill(2) and flock(2) in a process or
- * thread: 0 or 1. Such a filter confines nothing, so the checks of a program's filters must not count it.
+ * Returns the number of seccomp filters that the shim has installed in a process or thread: 0 or 1. The program
+ * has not chosen that filter, so the checks of a program's filters must not count it.
  */
 export function countNotifyFilters(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   outerPid: number,
 ): number {
   const record = agent.guests.ofCgroup(agent.cgroups.nameOf(outerPid))?.record;
-  return record?.hasKillFilter === true || record?.hasFlockFilter === true ? 1 : 0;
+  return record?.hasKillFilter === true || record?.hasShimFilter === true ? 1 : 0;
 }
 
 /**

@@ -24,7 +24,8 @@ const REMAPPED_FILE = 1;
 // Flags of a file that CRIU itself opened for the dump, such as the working directory. A file that the
 // program opened always has O_LARGEFILE.
 const OPENED_BY_CRIU = 0;
-const O_PATH = 0o10000000;
+/** The flag of open(2) that Node.js's `fs.constants` lacks. */
+export const O_PATH = 0o10000000;
 const O_ACCMODE = 3;
 
 /** The bits of a mask that says what a descriptor permits. */

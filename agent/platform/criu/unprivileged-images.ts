@@ -13,9 +13,11 @@ import {
   changeEntries,
   changeField,
   changeImage,
+  entriesOf,
   fieldsOf,
   messagesAt,
   numberIn,
+  readImage,
   withFields,
   type Field,
 } from './image-format';
@@ -31,6 +33,7 @@ const KERNEL_CACHE_FILE = 'criu.kdat';
 const CORE = /^core-(\d+)\.img$/;
 const THREAD = { in: 5, creds: 10, seccompMode: 11, seccompFilter: 12 } as const;
 const CREDS = { bounding: 12, securebits: 13, group: 14 } as const;
+const SECCOMP = { filters: 1, prev: 2 } as const; // images/seccomp.proto
 const ALL_BITS = 0xffffffff; // for each 32-bit half of a capability set
 
 /** Stops an unprivileged CRIU from reading configuration files, which the user could control. */
@@ -134,6 +137,26 @@ export function withoutSeccompFilter(image: Buffer): Buffer {
         : thread,
     ),
   );
+}
+
+/**
+ * Removes each thread's oldest seccomp filter from a dump of root's CRIU. That filter is the shim's, and would have
+ * no listener after a restore. A thread's entry names its oldest filter, whose field `prev` names the next one.
+ */
+export function removeOldestFilter(directory: string): void {
+  const filters = entriesOf(readImage(join(directory, 'seccomp.img'))).flatMap(({ message }) =>
+    messagesAt(message, [SECCOMP.filters]),
+  );
+  const skipFilter = (thread: Buffer): Buffer => {
+    const oldest = filters[numberIn(thread, THREAD.seccompFilter) ?? -1];
+    const next = oldest && numberIn(oldest, SECCOMP.prev);
+    const changes = new Map<number, number | undefined>([[THREAD.seccompFilter, next]]);
+    return withFields(thread, next === undefined ? changes.set(THREAD.seccompMode, undefined) : changes);
+  };
+  for (const name of readdirSync(directory).filter((name) => CORE.test(name)))
+    changeImage(directory, name, (image) =>
+      changeEntries(image, (core) => changeField(core, THREAD.in, skipFilter)),
+    );
 }
 
 /**

@@ -327,10 +327,10 @@ export interface GuestRecord {
   readonly user?: { readonly uid: number; readonly gid: number };
   /** Undefined if the guest uses this node's own files and network. */
   readonly sandbox?: SandboxRecord;
-  /** The shim has given every process a seccomp filter (native/lib/notify-filter.h) that reports kill(2). */
+  /** The shim has given every process a seccomp filter (native/lib/notify-filter.h). */
+  readonly hasShimFilter?: boolean;
+  /** The shim's filter reports kill(2). Older records have only this field. */
   readonly hasKillFilter?: boolean;
-  /** The shim's seccomp filter reports flock(2) or new mount namespaces. One filter serves all calls. */
-  readonly hasFlockFilter?: boolean;
   /** The node that serves the guest's files. Undefined for the home node. */
   readonly filesNode?: number;
   /** The node that still holds part of the guest's memory during a post-copy migration. */

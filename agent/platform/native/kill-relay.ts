@@ -53,8 +53,8 @@ export class KillRelay {
   }
 
   /**
-   * Describes the filter for a new guest, or returns undefined if the filter would report nothing or if
-   * krg-init serves no filters.
+   * Describes the filter for a new guest, or returns undefined if the filter would have no effect. If krg-init
+   * serves no filters, the filter can only deny mounts.
    *
    * @param localPids the PIDs outside this node's guest range for which the kernel's answer is right
    */
@@ -62,10 +62,12 @@ export class KillRelay {
     calls: Pick<NotifyFilter, 'reportsKill' | 'reportsFlock' | 'guardsMounts'>,
     localPids: number[],
   ): NotifyFilter | undefined {
-    if (this.link?.closed !== false || !Object.values(calls).includes(true)) return undefined;
+    const isServed = this.link?.closed === false;
+    const handled = isServed ? calls : { ...calls, reportsKill: false, reportsFlock: false };
+    if (!Object.values(handled).includes(true)) return undefined;
     const { low, high } = guestRange(this.node);
-    const address = this.sockets.address('init-filters', this.guestNamespace.id);
-    return { ...calls, address, firstGuestPid: low, lastGuestPid: high, localPids };
+    const address = isServed ? this.sockets.address('init-filters', this.guestNamespace.id) : undefined;
+    return { ...handled, address, firstGuestPid: low, lastGuestPid: high, localPids };
   }
 
   close(): void {

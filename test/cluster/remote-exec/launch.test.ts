@@ -192,7 +192,8 @@ test('applies the inherited seccomp filter remotely when krgrun runs under krgru
   const probe = 'grep ^Seccomp /proc/self/status';
   const home = await shell(`krgrun --home ${probe}`);
   expect(home.stdout).toMatch(/^Seccomp:\t2\nSeccomp_filters:\t1\n$/);
-  expect(await shell(`krgrun --home sh -c 'exec krgrun --node n2 ${probe}'`)).toEqual(home);
+  const remote = await shell(`krgrun --home sh -c 'exec krgrun --node n2 ${probe}'`);
+  expect(remote.stdout).toMatch(/^Seccomp:\t2\nSeccomp_filters:\t2\n$/); // the other filter is the shim's
 });
 
 test('preserves an alarm that was set before the launch', async () => {
