@@ -253,6 +253,17 @@ mappings = [mmap.mmap(os.open("${file}", os.O_RDONLY), 3, prot=prot) for prot in
   expect(readFileSync(file, 'utf8')).toBe('new');
 });
 
+// A Landlock domain would reject such a call only after the truncation.
+test('truncates no file that a guest with no_new_privs opens without write access', async () => {
+  const file = `${scratch.path}/thesis`;
+  writeFileSync(file, 'text');
+  const script = `import ctypes, os
+print([ctypes.CDLL(None).open(b"${file}", mode | os.O_TRUNC) for mode in (os.O_RDONLY, os.O_ACCMODE)])`;
+  const command = ['krgrun', '--node', 'n2', 'setpriv', '--no-new-privs', 'python3', '-c', script];
+  const output = await lab.output('n1', command, { cwd: '/' });
+  expect([output, readFileSync(file, 'utf8')]).toEqual(['[-1, -1]', 'text']);
+});
+
 /** Python code that maps a file, writes to the mapping, and prints the process's PID. */
 const writeMapping = (file: string): string =>
   `import mmap, os, time; m = mmap.mmap(os.open("${file}", os.O_RDWR), 3); m[:] = b"new"; print(os.getpid(), flush=True)`;

@@ -251,6 +251,10 @@ static void handle_request(struct fuse_in_header *in) {
     static _Alignas(8) char body[MAX_MESSAGE_BYTES]; /* only one thread reads requests */
     uint64_t kernel_unique = in->unique;
     if (answer_dry_run(in) || hold_directory_lock(in)) return;
+    if (is_unchecked_truncation(in)) {
+        reply_to_kernel(kernel_unique, -EACCES, NULL, 0);
+        return;
+    }
     note_page_read(in);
     int cached_result = serve_from_cache(in, sequence, body);
     if (cached_result != CACHE_MISS) {

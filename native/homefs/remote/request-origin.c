@@ -94,6 +94,17 @@ uint32_t request_tree_pid(const struct fuse_in_header *in) {
     return tree_pid;
 }
 
+bool is_unchecked_truncation(const struct fuse_in_header *in) {
+    static char text[1 << 20]; /* a list of 65,536 groups precedes NoNewPrivs */
+    char path[40];
+    if (in->opcode != FUSE_OPEN) return false;
+    const uint32_t flags = ((const struct fuse_open_in *)(const void *)(in + 1))->flags;
+    if ((flags & O_TRUNC) == 0 || (flags & O_ACCMODE) == O_WRONLY || (flags & O_ACCMODE) == O_RDWR)
+        return false;
+    snprintf(path, sizeof path, "/proc/%u/status", in->pid);
+    return read_text(path, text, sizeof text) < 0 || strstr(text, "\nNoNewPrivs:\t0\n") == NULL;
+}
+
 bool is_thread_killed(uint32_t pid) {
     char path[40], text[4096];
     snprintf(path, sizeof path, "/proc/%u/status", pid);

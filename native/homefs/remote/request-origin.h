@@ -15,6 +15,13 @@ uint32_t request_tree_pid(const struct fuse_in_header *in);
 uint32_t find_tree_pid(uint32_t thread);
 
 /*
+ * Whether a request truncates a file without opening the file for writing, for a thread that may be in a
+ * Landlock domain. The kernel checks the domain's right to truncate only after the reply. An unprivileged
+ * thread needs no_new_privs to enter a domain. Not thread-safe.
+ */
+bool is_unchecked_truncation(const struct fuse_in_header *in);
+
+/*
  * Whether a thread is gone or has SIGKILL pending. Even a killed thread cannot exit before its FUSE request
  * gets a reply.
  */
