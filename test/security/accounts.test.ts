@@ -271,7 +271,7 @@ if (!HAS_USERDB) console.warn('krg-skip-ok: this machine has no nss-systemd');
     expect(await lab.exec('n1', command, { cwd: '/' })).toMatchObject(refusedWith('[uid-mismatch]'));
   });
 
-  test('do not lend a new group to an older checkpoint with the same GID', async () => {
+  test('do not give a new group to an older checkpoint with the same GID', async () => {
     const sleeper = ['bash', '-c', 'echo $$; exec sleep 600 &>/dev/null </dev/null'];
     const run = lab.spawn('n1', ['setpriv', '--reuid=ida', '--regid=ida', '--groups=2122', ...sleeper], {
       cwd: '/',

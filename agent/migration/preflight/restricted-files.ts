@@ -2,6 +2,7 @@
 // denied a file that root opened and passed down; krg calls such a file a restricted file.
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
+import { O_PATH } from '../../platform/criu/image-root-opened';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -9,7 +10,6 @@ import { descriptorKey, directionOf, isRegular, LAST_STDIO_FD } from './plan-des
 import { openDirectories } from './safe-points';
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
-const O_PATH = 0o10000000; // missing from Node's fs.constants
 
 /**
  * Returns whether the name under which the file was opened is deleted while another hard link remains. The

@@ -4,12 +4,12 @@
 import { constants } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Refusal } from '../../../proto/errors';
+import { O_PATH } from '../../platform/criu/image-root-opened';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { mayOpen, restrictedFileRefusal } from './file-identity';
 import type { TreeFile } from './tree-files';
 
-const O_PATH = 0o10000000; // missing from Node's fs.constants
 // A user chooses the number of files, and the depth of each path.
 const MAX_FILES = 1024;
 const MAX_MISSING_FILES = 8;
