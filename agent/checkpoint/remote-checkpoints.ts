@@ -15,7 +15,7 @@ import {
   type TreeDescription__Output,
   type TreeDescription,
 } from '../../proto';
-import { catchRefusal, RefusalError } from '../../proto/errors';
+import { catchRefusal, refusal, RefusalError } from '../../proto/errors';
 import { containsJob } from '../../proto/capability-cgroup';
 import { refusalOfResult } from '../cluster/rpc/peer-client';
 import type { CheckpointRecord, FileServerSavepoint, HomeRecord } from '../platform/daemon/record-store';
@@ -190,7 +190,8 @@ function describeOrphans(pid: number, count: number): string {
 type HomeFacts = RecordedTree & Pick<HomeRecord, 'fileServer' | 'taint'>;
 
 function fileUserOf(homeFacts: HomeFacts | undefined): ReturnType<typeof userOf> {
-  return homeFacts?.owner?.kind === 'user' ? homeFacts.owner.credentials : 'root';
+  if (homeFacts?.owner === undefined) throw new RefusalError(refusal('owner-unknown'));
+  return homeFacts.owner.kind === 'user' ? homeFacts.owner.credentials : 'root';
 }
 
 async function ownerNameOf(homeFacts: HomeFacts | undefined): Promise<string | undefined> {

@@ -397,8 +397,8 @@ export const MIGRATION_REFUSALS = {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>
       `process ${pid} has a user or group ID that it did not have on its home node`,
-    summary: 'The process has gained credentials, for example through a setuid program.',
-    remedy: 'Retry when the setuid program has exited.',
+    summary: 'The process has changed its credentials, for example through a setuid program.',
+    remedy: 'Retry when the setuid program has exited, or start the program as its final user.',
   },
   'freezer-delegated': {
     kind: 'cannot-move',

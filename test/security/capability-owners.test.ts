@@ -89,3 +89,29 @@ test("does not reopen a process's memory by its path for a remote exec", async (
   expect(code).not.toBe(0);
   expect(stderr).toMatch(refusalText('kernel-file-open'));
 });
+
+test("keeps root's guest on the node on which the guest has taken another UID", async () => {
+  const program = [...setprivFor(ATTACKER), 'sh', '-c', 'echo $$; read -r line'];
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n2', '--files', 'node', ...program], { cwd: '/' });
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
+  const { stderr } = await eventually(
+    () => lab.exec('n1', ['migrate', pid, 'home']),
+    (result) => !result.stderr.includes('in-progress'),
+  );
+  run.stdin.end();
+  await run.result();
+  expect(stderr).toMatch(refusalText('credentials-changed'));
+});
+
+test("does not checkpoint root's guest that has taken another UID after its return home", async () => {
+  const script = `echo $$; read -r line; exec ${setprivFor(ATTACKER).join(' ')} sh -c 'echo user; read -r line'`;
+  const run = lab.spawn('n1', ['sh', '-c', script], { cwd: '/' });
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
+  for (const node of ['n2', 'home']) await lab.output('n1', ['migrate', pid, node]);
+  run.stdin.write('\n');
+  await run.waitForOutput(/user/);
+  const { stderr } = await lab.exec('n1', ['checkpoint', pid]);
+  run.stdin.end();
+  await run.result();
+  expect(stderr).toMatch(refusalText('credentials-changed'));
+});

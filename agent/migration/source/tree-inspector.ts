@@ -409,9 +409,24 @@ export class TreeInspector {
   }
 
   private whyGuestStays(root: NodeProcess, { maps, user }: TreeFacts): Refusal | undefined {
-    if (user === 'root' && (enclosingGuestOf(this.agent, root)?.record.user?.uid ?? 0) !== 0)
-      return refusal('elevated-program', { pid: root.pid });
-    return namelessMappingReason(root, maps) ?? this.incompleteMemory(root) ?? this.whyAtFileServerNode(root);
+    return (
+      this.changedUserReason(root, user) ??
+      namelessMappingReason(root, maps) ??
+      this.incompleteMemory(root) ??
+      this.whyAtFileServerNode(root)
+    );
+  }
+
+  // A UID that root's guest takes on another node may name another account at home, and has no file server.
+  // Even at home, the tree's home record still names root, so only a child can leave, with a record of its own.
+  private changedUserReason(root: NodeProcess, user: TreeFacts['user']): Refusal | undefined {
+    const record = enclosingGuestOf(this.agent, root)?.record;
+    if (record?.user === undefined || (record.user.uid === 0) === (user === 'root')) return undefined;
+    if (user === 'root') return refusal('elevated-program', { pid: root.pid });
+    const isAtHome = record.home === this.agent.peers.self.id && !hasHomeFiles(this.agent, root);
+    return isAtHome && record.pid !== root.pid
+      ? undefined
+      : refusal('credentials-changed', { pid: root.pid });
   }
 
   // Adds the check of `access.users` to the preflight.

@@ -30,7 +30,7 @@ const scripts: readonly (readonly [string, string])[] = [
   ],
   [
     'terminating signals',
-    `ulimit -c 0; for s in ${SIGNALS}; do env --default-signal sh -c "sleep 2.5; kill -$s \\$\\$" & p+=($!); done; for q in "\${p[@]}"; do wait $q 2>/dev/null; echo -n "$? "; done`,
+    `exec 2>/dev/null; ulimit -c 0; for s in ${SIGNALS}; do env --default-signal sh -c "sleep 2.5; kill -$s \\$\\$" & p+=($!); done; for q in "\${p[@]}"; do wait $q; echo -n "$? "; done`,
   ],
   [
     'PIPESTATUS',
