@@ -389,6 +389,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     },
     (process) => queue.waitReasonOf(process) ?? memoryGuard.holdReasonOf(process.pid),
   );
+  agent.table.hasMigrated = (pid) => agent.remoteTrees.findByProcess(pid) !== undefined;
   const callers = new CallerCheck(agent);
   const execPlacement = new ExecPlacement(agent, balancer, capabilities, callers);
   const requests = new ProcessRequests(agent, listing, balancer, capabilities, execPlacement);

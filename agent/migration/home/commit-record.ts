@@ -13,9 +13,8 @@ import type {
 } from '../../platform/daemon/record-store';
 import type { AgentContext } from '../../context';
 import { usesHomeFilesDirectly } from '../trees/taint';
-import { outerPidsOf } from '../trees/nested-trees';
 
-type Dependencies = Pick<AgentContext, 'peers' | 'remoteTrees' | 'table'>;
+type Dependencies = Pick<AgentContext, 'peers' | 'remoteTrees'>;
 
 /**
  * The homefs server that the tree uses on the target. `fileServer` is undefined if the target needs no server
@@ -27,6 +26,12 @@ interface TargetFileServer {
   readonly savepoints: readonly FileServerSavepoint[];
   /** The checkpoint that the savepoints belong to. */
   readonly checkpoint: CheckpointRecord | undefined;
+}
+
+interface CommittedTree extends Pick<DumpReply__Output, 'processes' | 'channels' | 'ppid'> {
+  readonly limits: HomeRecord['limits'] | null;
+  /** The result of `FrozenOriginals.outerPids`. Only the first migration uses the value. */
+  readonly outerPids?: HomeRecord['outerPids'] | undefined;
 }
 
 interface Placement {
@@ -44,9 +49,7 @@ interface Placement {
 export function buildCommitRecord(
   agent: Dependencies,
   { after, target }: MigrationPlan,
-  tree: Pick<DumpReply__Output, 'processes' | 'channels' | 'ppid'> & {
-    readonly limits: HomeRecord['limits'] | null;
-  },
+  tree: CommittedTree,
   previousRecord: HomeRecord | undefined,
   nodeOptions: NodeLocalResources,
   { fileServer, savepoints, checkpoint }: TargetFileServer,
@@ -56,7 +59,7 @@ export function buildCommitRecord(
     ...(fileServer === undefined ? {} : { fileServer }),
     ...nodeOptions,
     ...(previousRecord === undefined
-      ? initialFields(agent, tree, after.migrationId)
+      ? initialFields(tree, after.migrationId)
       : carriedFields(agent, previousRecord)),
     visited: [...(previousRecord?.visited ?? [agent.peers.self.id]), target],
     ...forkedFields(agent, tree, previousRecord, streams !== undefined),
@@ -134,11 +137,9 @@ type CarriedFields = Pick<
 >;
 
 function initialFields(
-  agent: Dependencies,
-  { processes, channels }: Pick<DumpReply__Output, 'processes' | 'channels'>,
+  { processes, channels, outerPids }: CommittedTree,
   migrationId: number,
 ): CarriedFields {
-  const outerPids = outerPidsOf(agent, processes);
   return {
     migrationId,
     pids: processes.map((process) => process.pid),

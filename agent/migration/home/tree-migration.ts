@@ -63,6 +63,8 @@ export interface FrozenOriginals {
   findKilledProcess(pid: number): number | undefined;
   /** Returns the attributes that the deputies start with, unless someone has changed those since the dump. */
   deputyAttributes(pid: number): AttributesByPid;
+  /** Maps cluster PIDs to PIDs in the agent's namespace, where the two differ. Undefined if none differ. */
+  outerPids(pid: number): Record<number, number> | undefined;
   /**
    * After the commit, replaces each original with a deputy, the relay that keeps the PID on the home node.
    * Resolves with false if some replacements failed; those are retried later.
@@ -397,7 +399,7 @@ export class TreeMigration {
     const record = buildCommitRecord(
       this.agent,
       this.plan,
-      tree,
+      { ...tree, outerPids: this.originals.outerPids(this.pid) },
       this.previousRecord,
       this.nodeOptions,
       fileServer,

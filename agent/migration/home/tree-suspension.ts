@@ -216,11 +216,12 @@ export class TreeSuspension {
   private writeRecord(): void {
     const { agent, plan, description, previousRecord } = this;
     const nodeOptions = { nodeFiles: false, nodeNetwork: previousRecord?.nodeNetwork ?? false };
+    const tree = { ...this.dumped, outerPids: this.originals.outerPids(this.pid) };
     const noServer = { fileServer: undefined, savepoints: [], checkpoint: undefined };
     this.committedTree = agent.remoteTrees.commitMigration(
       plan,
       {
-        ...buildCommitRecord(agent, plan, this.dumped, previousRecord, nodeOptions, noServer, undefined),
+        ...buildCommitRecord(agent, plan, tree, previousRecord, nodeOptions, noServer, undefined),
         nmigs: previousRecord?.nmigs ?? 0, // the resumption counts as the migration
         owner: ownerOf(description),
         hardLimits: description.hardLimits,

@@ -201,6 +201,14 @@ export class SourceOutcome {
     return this.frozen.get(pid)?.deputyAttributes ?? {};
   }
 
+  /** Implements `FrozenOriginals.outerPids`. A new lookup by PID could find another user's guest. */
+  outerPids(rootPid: number): Record<number, number> | undefined {
+    const pairs = (this.frozen.get(rootPid)?.record.processes ?? [])
+      .filter(({ pid, outerPid }) => pid !== outerPid)
+      .map(({ pid, outerPid }) => [pid, outerPid] as const);
+    return pairs.length === 0 ? undefined : Object.fromEntries(pairs);
+  }
+
   /** Returns the generation of the tree that is frozen here under this PID, if any. */
   frozenGeneration(pid: number): number | undefined {
     return this.frozen.get(pid)?.record.generation;

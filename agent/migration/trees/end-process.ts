@@ -24,7 +24,9 @@ export function endGuestProcess(
   if (!agent.guests.allWithLeftBehind().some(belongsToTree)) return {};
   agent.table.refreshChanged();
   const treeProcesses = agent.table.all().filter((process) => {
-    const enclosingGuest = process.kind === 'guest' ? enclosingGuestOf(agent, process) : undefined;
+    // A guest can pass for one of krg's helpers, and must not keep its PID beyond its deputy by doing so.
+    const isCandidate = process.kind === 'guest' || process.pid === processPid;
+    const enclosingGuest = isCandidate ? enclosingGuestOf(agent, process) : undefined;
     return enclosingGuest !== undefined && belongsToTree(enclosingGuest);
   });
   const ended = treeProcesses.find(({ pid }) => pid === processPid);

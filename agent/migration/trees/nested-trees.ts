@@ -55,17 +55,3 @@ export function countNotifyFilters(
   const record = agent.guests.ofCgroup(agent.cgroups.nameOf(outerPid))?.record;
   return record?.hasKillFilter === true || record?.hasShimFilter === true ? 1 : 0;
 }
-
-/**
- * Maps cluster PIDs to PIDs in the agent's namespace, for the processes whose two PIDs differ. Returns
- * undefined if none differ.
- */
-export function outerPidsOf(
-  agent: Pick<AgentContext, 'table'>,
-  processes: readonly { readonly pid: number }[],
-): Record<number, number> | undefined {
-  const found = processes
-    .map(({ pid }) => [pid, agent.table.byPid(pid)?.outerPid ?? pid] as const)
-    .filter(([pid, outerPid]) => pid !== outerPid);
-  return found.length === 0 ? undefined : Object.fromEntries(found);
-}

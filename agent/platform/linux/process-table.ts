@@ -105,6 +105,8 @@ export class ProcessTable {
   private skippedListings = 0;
   private sampleCount = 0;
   private memoryHolders: ReadonlySet<number> = new Set();
+  /** Returns whether a home record of this node lists the PID. The agent sets this function. */
+  hasMigrated: (pid: number) => boolean = () => false;
 
   /**
    * `nativeDirectory` contains krg's helper programs. A program with the same name elsewhere counts as a
@@ -368,14 +370,17 @@ export class ProcessTable {
   }
 
   /**
-   * Finds the local process or guest with the given cluster-wide PID. A guest takes precedence, because a
-   * guest that has returned home can coexist with its frozen original, which has not become a deputy yet.
+   * Finds the local process or guest with the given cluster-wide PID. A user can give a guest the PID of any
+   * local process, so the local process takes precedence for a PID that this node has assigned outside the guest
+   * namespace. The exception is a guest that has returned home before its frozen original has become a deputy.
    */
   byPid(pid: number): NodeProcess | undefined {
     const found = this.all().filter(
       (process) => process.pid === pid && (process.kind === 'local' || process.kind === 'guest'),
     );
-    return found.find((process) => process.kind === 'guest') ?? found[0];
+    const [guest, local] = ['guest', 'local'].map((kind) => found.find((process) => process.kind === kind));
+    if (guest === undefined || local === undefined) return guest ?? local;
+    return isClusterPid(pid) && !(guest.uid === local.uid && this.hasMigrated(pid)) ? local : guest;
   }
 
   /** Whether any process in the guest namespace has this PID, including zombies and deputies. */

@@ -141,6 +141,7 @@ async function runMigration(
   const originals = {
     findKilledProcess: () => (faults.isKilled === true ? PID : undefined),
     deputyAttributes: () => ({}),
+    outerPids: () => undefined,
     becomeDeputies: () => Promise.resolve(actions.push('deputies') > 0),
   };
   const plan = planMigration(1, oldRecord, { pid: PID, target: 3, migrationId: 40 });
