@@ -63,7 +63,9 @@ function presentChain(commonName, extension) {
   const issue =
     'openssl x509 -new -subj "/CN=$1" -force_pubkey <(openssl pkey -pubout <<<"$0") -CA <(echo "$0") -CAkey <(echo "$0") -set_serial 2';
   const run = (text) => execFileSync('bash', ['-c', text, String(pem), commonName, extension]);
-  server.setSecureContext({ key: pem, cert: Buffer.concat([run(issue), run(script)]) });
+  const cert = Buffer.concat([run(issue), run(script)]);
+  server.setSecureContext({ key: pem, cert });
+  return cert;
 }
 
 async function connectVerified() {
@@ -73,19 +75,27 @@ async function connectVerified() {
 }
 
 /** Answers each connection with `frames`, and reports the error of one gRPC call. */
-async function callScriptedServer(frames) {
-  const options = { cert: pem, key: pem, ALPNProtocols: ['h2'] };
+async function callScriptedServer(frames, cert = pem, channelOptions = {}) {
+  const options = { cert, key: pem, ALPNProtocols: ['h2'] };
   const scripted = tls.createServer(options, (socket) => socket.on('error', () => {}).write(frames, 'hex'));
   await once(scripted.listen(0, '127.0.0.1'), 'listening');
   const credentials = grpc.credentials.createSsl(null, null, null, { rejectUnauthorized: false });
   const client = new grpc.Client(`127.0.0.1:${scripted.address().port}`, credentials, {
     'grpc.ssl_target_name_override': 'node',
+    ...channelOptions,
   });
   client.makeUnaryRequest('/a/b', Buffer.from, String, '', ({ details }) => report(details));
 }
 
 const ATTACKS = {
   earlyGoaway: () => callScriptedServer(SETTINGS + GOAWAY),
+
+  // Node.js itself would ignore the frame of an unknown type, and then handle the GOAWAY.
+  removedNode() {
+    const cert = presentChain('krg-node-2', '');
+    const frames = `${SETTINGS}000000fe0000000000${GOAWAY}`;
+    return callScriptedServer(frames, cert, { 'krg.sender': { unknownAt: 'address' } });
+  },
 
   // Stands for any other state in which a connection seems ready, but opens no stream.
   unusableConnection() {

@@ -133,3 +133,7 @@ test.each([
 ])('a call fails, and is not retried forever, in the attack %s', async (name, error) => {
   expect(await attack(name)).toContain(error);
 });
+
+test("filters the frames of a removed node that presents a trusted node's name", async () => {
+  expect(await attack('removedNode')).toContain('No connection established');
+});

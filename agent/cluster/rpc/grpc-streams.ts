@@ -22,8 +22,9 @@ import { Http2SubchannelCall } from '@grpc/grpc-js/build/src/subchannel-call';
 import { Http2SubchannelConnector } from '@grpc/grpc-js/build/src/transport';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import { exposeFilteredSocket, FrameFilter } from './frame-filter';
+import { SENDER_OPTION } from './grpc-framing';
 import { memberOf } from './member-names';
-import { budgetKey, isRestricted } from './peer-budget';
+import { budgetKey, isRestricted, type Sender } from './peer-budget';
 import { omitPeerIssuers } from './peer-certificates';
 
 type StreamHandler = (interceptors: unknown, stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
@@ -47,6 +48,7 @@ const STREAM_HANDLERS = ['_streamHandler', '_channelzHandler'] as const;
 export function installStreamGuard(): void {
   guardServers();
   guardClients();
+  markUnknownServers();
   limitClientHandshakes();
   limitRetries();
   destroyEndedStreams();
@@ -80,6 +82,12 @@ function destroyStream(stream: Http2Stream): void {
 
 interface Connector {
   handshakeTimer?: NodeJS.Timeout;
+  createSession: (
+    this: Connector,
+    secured: { socket: Duplex },
+    address: unknown,
+    options: Record<string, Sender | undefined>,
+  ) => unknown;
   tcpConnect: (this: Connector, ...args: unknown[]) => Promise<Socket>;
   connect: (
     this: Connector,
@@ -137,6 +145,18 @@ function guardClients(): void {
   }) as typeof connect;
 }
 
+// A removed node keeps a trusted node's name, so that name does not count where the caller expects no member.
+const socketsToUnknown = new WeakSet<Duplex>();
+
+function markUnknownServers(): void {
+  const methods = Http2SubchannelConnector.prototype as unknown as Connector;
+  const { createSession } = methods;
+  methods.createSession = function (secured, address, options) {
+    if ('unknownAt' in (options[SENDER_OPTION] ?? {})) socketsToUnknown.add(secured.socket);
+    return createSession.call(this, secured, address, options);
+  };
+}
+
 const dialedByMember = new Map<number, Set<TLSSocket>>();
 
 // grpc-js closes a connection only after its last stream, which a server can delay forever.
@@ -151,10 +171,9 @@ function limitDialed(member: number, socket: TLSSocket): void {
 function filterIfRestricted(socket: Duplex): Duplex {
   if (!(socket instanceof TLSSocket)) return socket;
   const member = memberOf(socket.getPeerCertificate()?.subject?.CN);
-  if (member !== undefined && isRestricted(member)) limitDialed(member.id, socket);
-  return member === undefined || isRestricted(member)
-    ? new FrameFilter(socket, 'server', budgetKey(member ?? { unknownAt: socket.remoteAddress ?? '' }))
-    : socket;
+  if (member !== undefined && !isRestricted(member) && !socketsToUnknown.has(socket)) return socket;
+  if (member !== undefined) limitDialed(member.id, socket);
+  return new FrameFilter(socket, 'server', budgetKey(member ?? { unknownAt: socket.remoteAddress ?? '' }));
 }
 
 // A stream can outlive its call, and keeps some headers. Header compression repeats 4 KiB with a single byte.
