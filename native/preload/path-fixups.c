@@ -12,6 +12,7 @@
 #include <linux/memfd.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -20,6 +21,7 @@
 
 __attribute__((visibility("default"))) ssize_t readlink(const char *path, char *link, size_t size);
 
+#define MAP_FILES_DIR "/proc/self/map_files/"
 static const char SHM_DIR[] = "/dev/shm/", DELETED[] = " (deleted)", FD_DIR[] = "/proc/self/fd/";
 enum {
     SHM_DIR_BYTES = sizeof SHM_DIR - 1,
@@ -160,9 +162,29 @@ ssize_t readlink(const char *path, char *link, size_t size) {
                             : (ssize_t)(SHM_DIR_BYTES + name_length);
 }
 
-static bool is_same_content(const struct stat *a, const struct stat *b) {
-    return a->st_ino == b->st_ino && a->st_mode == b->st_mode && a->st_size == b->st_size &&
-           a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
+static char *append_hex(char *at, unsigned long number) {
+    if (number > 15) at = append_hex(at, number >> 4);
+    *at = "0123456789abcdef"[number & 15];
+    return at + 1;
+}
+
+/*
+ * Whether the kernel shows a mapping of `fd` as `file`. Equal attributes would prove nothing: in a private
+ * mount namespace, a user chooses a file's path, inode number, mode, size and times.
+ */
+static bool maps_as(long fd, const struct stat *file) {
+    enum { PAGE_BYTES = 4096 };
+    static char path[64] = MAP_FILES_DIR;
+    struct stat mapped;
+    const long start =
+        preload_syscall6(SYS_mmap, (const long[6]){0, PAGE_BYTES, PROT_NONE, MAP_PRIVATE, fd, 0});
+    if (start < 0) return false;
+    char *separator = append_hex(path + sizeof MAP_FILES_DIR - 1, (unsigned long)start);
+    *separator = '-';
+    *append_hex(separator + 1, (unsigned long)start + PAGE_BYTES) = '\0';
+    const long result = preload_syscall(SYS_stat, (long)path, (long)&mapped, 0, 0);
+    preload_syscall(SYS_munmap, start, PAGE_BYTES, 0, 0);
+    return result == 0 && mapped.st_dev == file->st_dev && mapped.st_ino == file->st_ino;
 }
 
 int reopen_on_visible_mount(int fd) {
@@ -179,13 +201,14 @@ int reopen_on_visible_mount(int fd) {
     if (named_fd < 0) return fd;
     bool is_found = preload_syscall(SYS_fstat, named_fd, (long)&named, 0, 0) == 0;
     if (is_found && named.st_dev == file.st_dev) verified_device = file.st_dev;
-    else if (is_found && is_same_content(&file, &named))
+    else if (is_found && S_ISREG(named.st_mode) && named.st_ino == file.st_ino)
         reopened =
             preload_syscall(SYS_open, (long)preload_fd_path(path, (int)named_fd), O_RDONLY | O_CLOEXEC, 0, 0);
     preload_syscall(SYS_close, named_fd, 0, 0, 0);
     if (reopened < 0) return fd;
-    preload_syscall(SYS_close, fd, 0, 0, 0);
-    return (int)reopened;
+    const bool is_same = maps_as(reopened, &file);
+    preload_syscall(SYS_close, is_same ? fd : reopened, 0, 0, 0);
+    return is_same ? (int)reopened : fd;
 }
 
 long open_socket_file(int fd) {

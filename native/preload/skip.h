@@ -21,7 +21,7 @@ uint64_t skip_next_range(uint64_t address, uint64_t limit);
 
 /*
  * When one overlay file system is stacked on another, /proc/PID/map_files shows a mapped file on the lower
- * overlay, which is not mounted in any namespace. If the file's path leads to an identical file in this
+ * overlay, which is not mounted in any namespace. If the file's path leads to the same file in this
  * namespace, closes `fd` and returns a descriptor of that file. Otherwise returns `fd`.
  */
 int reopen_on_visible_mount(int fd);

@@ -264,6 +264,20 @@ print([ctypes.CDLL(None).open(b"${file}", mode | os.O_TRUNC) for mode in (os.O_R
   expect([output, readFileSync(file, 'utf8')]).toEqual(['[-1, -1]', 'text']);
 });
 
+// Stands for a service that maps a client's descriptor. The first files of two new tmpfs have one inode number.
+test("does not replace a mapped file of another mount with root's look-alike", async () => {
+  const script = `mkdir /mnt/alike; cd /mnt
+create='mount -t tmpfs none alike; echo $0 >alike/file; touch -d @1 alike/file'
+sh -c "$create" secret
+coproc unshare --mount sh -c "$create; echo; read -r line" client
+read -r line <&"\${COPROC[0]}"; cd /
+exec 3< <(exec python3 -c 'import ctypes, os, sys, time
+fd = os.open(sys.argv[1], os.O_RDWR); ctypes.CDLL(None).mmap(0, 7, 3, 1, fd, 0); os.close(fd)
+print(flush=True); time.sleep(60)' /proc/$COPROC_PID/root/mnt/alike/file)
+read -r line <&3; migrate $! n2 2>&1; kill $! $COPROC_PID; umount --lazy /mnt/alike`;
+  expect(await lab.output('n1', ['bash', '-c', script])).toMatch(/lookup mount|nested-overlay-file/);
+});
+
 /** Python code that maps a file, writes to the mapping, and prints the process's PID. */
 const writeMapping = (file: string): string =>
   `import mmap, os, time; m = mmap.mmap(os.open("${file}", os.O_RDWR), 3); m[:] = b"new"; print(os.getpid(), flush=True)`;
