@@ -402,6 +402,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A file was opened in another mount namespace.',
     remedy: 'Retry after the program closes the descriptor.',
   },
+  'directory-from-other-mount-namespace': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `the working directory ${path} belongs to another mount namespace, or to a detached mount`,
+    summary: "The working directory's path leads to another directory.",
+    remedy: 'Change to another directory, and start the program again.',
+  },
   'restricted-read-write-file': {
     kind: 'cannot-move',
     message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>

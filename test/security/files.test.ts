@@ -278,6 +278,26 @@ read -r line <&3; migrate $! n2 2>&1; kill $! $COPROC_PID; umount --lazy /mnt/al
   expect(await lab.output('n1', ['bash', '-c', script])).toMatch(/lookup mount|nested-overlay-file/);
 });
 
+describe('a directory of another mount namespace', () => {
+  const withOtherRoot = (action: string): ReturnType<Lab['exec']> => {
+    const script = `coproc unshare --mount sh -c 'mount -t tmpfs none /var; echo; read -r line'
+      read -r line <&"\${COPROC[0]}"; root=/proc/$COPROC_PID/root; ${action}; kill $COPROC_PID`;
+    return lab.exec('n1', ['bash', '-c', script], { cwd: '/' });
+  };
+
+  test('is not replaced as the working directory of a remote exec', async () => {
+    expect((await withOtherRoot('cd $root/var; krgrun --node n2 ls || echo refused')).stdout).toBe(
+      'refused\n',
+    );
+  });
+
+  test('prevents a migration as the root directory', async () => {
+    const start = 'exec 3< <(exec chroot $root sh -c "echo; exec sleep 60"); read -r line <&3';
+    const { stderr } = await withOtherRoot(`${start}; migrate $! n2; kill $!`);
+    expect(stderr).toMatch(refusalText('uses-chroot'));
+  });
+});
+
 /** Python code that maps a file, writes to the mapping, and prints the process's PID. */
 const writeMapping = (file: string): string =>
   `import mmap, os, time; m = mmap.mmap(os.open("${file}", os.O_RDWR), 3); m[:] = b"new"; print(os.getpid(), flush=True)`;

@@ -69,6 +69,7 @@ import {
   type ProcMap,
 } from '../../platform/linux/proc/proc';
 import { toOwner, type FileUser, type TreeUser } from '../../platform/linux/proc/credentials';
+import { hasDetachedRoot } from '../../platform/linux/proc/read-text';
 import { isUnchanged, processRef } from '../../platform/linux/proc/process-ref';
 import { confinementReason, labelReason, readTreeCredentials } from './confinement';
 import type { FileLookup } from './file-identity';
@@ -999,9 +1000,8 @@ function foreignNamespaceReason(proc: NodeProcess, reference: number | 'self'): 
   const expected =
     reference === 'self' ? links.map((link) => readProcLink('self', link)) : readProcLinks(reference, links);
   const foreign = NAMESPACES.find((_, index) => namespaces[index] !== expected[index]);
-  return foreign === undefined
-    ? confinementReason(proc)
-    : refusal('private-namespace', { pid: proc.pid, namespace: foreign });
+  if (foreign !== undefined) return refusal('private-namespace', { pid: proc.pid, namespace: foreign });
+  return hasDetachedRoot(proc.outerPid) ? refusal('uses-chroot', { pid: proc.pid }) : confinementReason(proc);
 }
 
 function mapsReason(processes: readonly NodeProcess[], maps: readonly ProcMap[]): Refusal | undefined {

@@ -13,7 +13,7 @@ import {
   type UserCredentials__Output,
 } from '../../../proto';
 import { decodeSets, withRecordChanges } from '../../../proto/capability-cgroup';
-import { refused } from '../../../proto/errors';
+import { failure, refused } from '../../../proto/errors';
 import type { HomeRecord } from '../../platform/daemon/record-store';
 import type { AgentContext } from '../../context';
 import { groupPossibleDuplicates, planLaunch, type LaunchPlan } from './program-descriptors';
@@ -113,8 +113,12 @@ export async function gatherLaunchFacts(
   );
   if (!plan.ok) return plan;
   const reopened = plan.value.inheritedFds.map((fd) => ({ pid: process.pid, fd }));
-  const kernelFileReason = nodeFileReason(new Set([process.pid]), reopened, readMounts('self'));
-  if (kernelFileReason !== undefined) return refused(kernelFileReason);
+  const pathReason =
+    nodeFileReason(new Set([process.pid]), reopened, readMounts('self')) ??
+    (await foreignDirectoryReason(agent, process, nodeFiles).catch((error: unknown) =>
+      failure('cannot examine the working directory', error),
+    ));
+  if (pathReason !== undefined) return refused(pathReason);
   return ok({
     process,
     user,
@@ -122,6 +126,18 @@ export async function gatherLaunchFacts(
     files: listReopenedFiles(process, reopened, nodeFiles),
     ...plan.value,
   });
+}
+
+// The target enters the working directory by its path. Another user chooses that path in a private mount namespace.
+async function foreignDirectoryReason(
+  { files }: Pick<AgentContext, 'files'>,
+  { outerPid }: NodeProcess,
+  nodeFiles: boolean,
+): Promise<Refusal | undefined> {
+  const [directory] = nodeFiles ? [] : await files.follow([`/proc/${outerPid}/cwd`]);
+  return directory === undefined || readMounts('self').has(directory.mountId)
+    ? undefined
+    : refusal('directory-from-other-mount-namespace', { path: directory.path });
 }
 
 function listReopenedFiles(

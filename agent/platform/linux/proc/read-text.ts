@@ -201,5 +201,9 @@ function readCurrentMountTable(path: string): MountTable {
  * namespace first, because a user can make the table of another namespace slow to read.
  */
 export function hasDetachedRoot(pid: number): boolean {
-  return attempt(() => readProcFile(`/proc/${pid}/mountinfo`)) === '';
+  const fd = attempt(() => openSync(`/proc/${pid}/mountinfo`, 'r'));
+  if (fd === undefined) return false;
+  const isEmpty = attempt(() => readSync(fd, Buffer.alloc(1))) === 0; // the kernel formats only the first mount
+  closeSync(fd);
+  return isEmpty;
 }
