@@ -5,7 +5,11 @@ import { freePort } from '../helpers/free-port';
 
 const ADDRESS = '127.0.0.1';
 
-test('collects the metrics once for a connection with many pipelined requests', async () => {
+test.each([
+  ['Host: x', 1],
+  ['Accept: x', 1],
+  ['Host: x\r\nExpect: x', 0],
+])('answers at most one of many pipelined requests with %j', async (header, collections) => {
   const port = await freePort();
   const agent = {
     ...{ config: { metrics: { address: ADDRESS, port } }, migrationMetrics: { metrics: [] } },
@@ -17,8 +21,11 @@ test('collects the metrics once for a connection with many pipelined requests', 
   const stop = serveMetrics(agent as never, { nodes: () => [], frozenCount });
   await new Promise(setImmediate);
   const client = connect(port, ADDRESS).on('error', () => undefined);
-  client.resume().end('GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(1000));
+  let received = '';
+  client.on('data', (chunk) => (received += String(chunk)));
+  client.end(`GET /metrics HTTP/1.1\r\n${header}\r\n\r\n`.repeat(1000));
   await new Promise((resolve) => client.once('close', resolve));
   stop();
-  expect(frozenCount).toHaveBeenCalledTimes(1);
+  expect(frozenCount).toHaveBeenCalledTimes(collections);
+  expect(received.split('HTTP/1.1').length).toBeLessThanOrEqual(2);
 });

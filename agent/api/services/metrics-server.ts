@@ -34,7 +34,7 @@ export function serveMetrics(agent: Dependencies, sources: MetricSources): () =>
   // A connection gets one response. Node.js would deliver thousands of pipelined requests without yielding.
   const served = new WeakSet<object>();
   const server = createServer(
-    { requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS },
+    { requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS, requireHostHeader: false },
     (request, response) => {
       if (served.has(request.socket)) return void request.socket.destroy();
       served.add(request.socket);
@@ -50,6 +50,8 @@ export function serveMetrics(agent: Dependencies, sources: MetricSources): () =>
         .end(text);
     },
   );
+  // Node.js itself would answer each request with an expectation, or without a host, and bypass that limit.
+  server.on('checkExpectation', (request) => request.socket.destroy());
   server.maxConnections = MAX_CONNECTIONS;
   server.on('error', (error) =>
     agent.journal.add(

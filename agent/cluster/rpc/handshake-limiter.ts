@@ -17,6 +17,8 @@ export function createTlsServer(options: TlsOptions): Server {
     .on('secureConnection', (socket) => {
       const { _parent: tcpSocket } = socket as unknown as { _parent: Socket };
       rotation.remove(tcpSocket);
+      // A rejected socket can still report a corrupt record, and Node.js 20.19 adds no listener of its own.
+      socket.on('error', () => socket.destroy());
     })
     .on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
       // Node.js only reports the timeout, and leaves the socket open.
