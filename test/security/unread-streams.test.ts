@@ -151,6 +151,22 @@ test.each([
   }
 });
 
+test('a client that is closed during the resolution of its address dials nothing', async () => {
+  const startConnecting = jest.spyOn(Subchannel.prototype, 'startConnecting').mockReturnValue();
+  const [closed, open] = [1, 2].map((port) => new Client(`127.0.0.1:${port}`, credentials.createInsecure()));
+  try {
+    closed?.getChannel().getConnectivityState(true);
+    closed?.close();
+    open?.getChannel().getConnectivityState(true);
+    await eventually(() => Promise.resolve(startConnecting.mock.calls.length), Boolean);
+    const addresses = (startConnecting.mock.contexts as Subchannel[]).map((dialer) => dialer.getAddress());
+    expect(new Set(addresses)).toEqual(new Set(['127.0.0.1:2']));
+  } finally {
+    open?.close();
+    startConnecting.mockRestore();
+  }
+});
+
 test('a stream that pauses after every chunk delivers all bytes in order, without waiting for more', async () => {
   const stream = new PassThrough();
   const [sent, received]: [Buffer[], Buffer[]] = [[], []];

@@ -5,6 +5,7 @@
 // - A client waits forever for a server's handshake, even after the client has been closed.
 // - A client keeps the stream of an ended call for as long as the server withholds its window.
 // - A client misses a GOAWAY that follows the handshake immediately, and then retries its call in an endless loop.
+// - A client that is closed before its address has been resolved dials that address forever.
 import http2, {
   type ClientSessionOptions,
   type Http2Session,
@@ -17,6 +18,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { Server } from '@grpc/grpc-js';
+import { InternalChannel } from '@grpc/grpc-js/build/src/internal-channel';
 import { RetryingCall } from '@grpc/grpc-js/build/src/retrying-call';
 import { Http2SubchannelCall } from '@grpc/grpc-js/build/src/subchannel-call';
 import { Http2SubchannelConnector } from '@grpc/grpc-js/build/src/transport';
@@ -51,6 +53,7 @@ export function installStreamGuard(): void {
   markUnknownServers();
   limitClientHandshakes();
   limitRetries();
+  keepChannelsClosed();
   destroyEndedStreams();
   omitPeerIssuers();
 }
@@ -110,6 +113,21 @@ function limitClientHandshakes(): void {
     if (!transport.disconnectHandled) return transport;
     transport.session.destroy();
     throw new Error('the server closed the connection after the handshake');
+  };
+}
+
+interface Channel {
+  readonly resolvingLoadBalancer: { readonly childLoadBalancer: { updateAddressList: () => boolean } };
+  close: (this: Channel) => void;
+}
+
+// A late result of the resolver would create a new load balancer, which nothing closes.
+function keepChannelsClosed(): void {
+  const methods = InternalChannel.prototype as unknown as Channel;
+  const { close } = methods;
+  methods.close = function () {
+    close.call(this);
+    this.resolvingLoadBalancer.childLoadBalancer.updateAddressList = () => true;
   };
 }
 
