@@ -1,7 +1,7 @@
 /*
- * Mount calls that a guest's seccomp filter (notify-filter.h) lets pass, for krg's process tools. The filter
- * protects programs whose security depends on their mounts. The tools' mounts hide nothing, and need no such
- * protection. Any program can claim the exemption, and gains only mounts that homefs may detach.
+ * Mount calls that a guest's seccomp filter (notify-filter.h) lets pass, for krg's process tools and CRIU's
+ * probes. The filter protects programs whose security depends on their mounts. krg's mounts hide nothing, and
+ * need no such protection. Any program can claim the exemption, and gains only mounts that homefs may detach.
  */
 #pragma once
 #include <sys/syscall.h>

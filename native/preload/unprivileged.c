@@ -10,6 +10,7 @@
  */
 #include "preload/unprivileged.h"
 
+#include "lib/exempt-mounts.h"
 #include "lib/trusted-links.h"
 #include "preload/no-libc.h"
 #include "preload/own-files.h"
@@ -146,12 +147,23 @@ long syscall(long number, ...) {
     va_end(arguments);
     long criu = read_env_number("KRG_CRIU="), device = read_env_number("KRG_UFFD=");
     if (number == SYS_clone3 && criu > 0) return preload_set_errno(clone_traceable(a, criu));
+    if (number == SYS_move_mount) a[5] = MOUNT_EXEMPTION; /* see mount() */
     long result = preload_syscall6(number, a);
     if (result == -EPERM && number == SYS_userfaultfd && device >= 0) {
         result = preload_syscall(SYS_ioctl, device, USERFAULTFD_IOC_NEW, a[0], 0);
         preload_syscall(SYS_close, device, 0, 0, 0);
     }
     return preload_set_errno(result);
+}
+
+__attribute__((visibility("default"))) int mount(const char *source, const char *target, const char *type,
+                                                 unsigned long flags, const void *options);
+
+/* Without a valid criu.kdat, root's CRIU probes the kernel with mounts, which the guest's filter denies. */
+int mount(const char *source, const char *target, const char *type, unsigned long flags,
+          const void *options) {
+    const long a[6] = {(long)source, (long)target, (long)type, (long)flags, (long)options, MOUNT_EXEMPTION};
+    return (int)preload_set_errno(preload_syscall6(SYS_mount, a));
 }
 
 long init_userfaultfd(int fd, void *api) {

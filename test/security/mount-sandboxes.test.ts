@@ -17,6 +17,20 @@ async function runAsUser(script: string, prefix = AS_USER): Promise<string> {
   return (await lab.exec('n1', [...prefix, 'bash', '-c', `${setup}\n${script}`], { cwd: '/' })).stdout;
 }
 
+// The first test, because an existing sandbox keeps its mount of the cache.
+test("root's CRIU restores a guest without its cache of kernel features", async () => {
+  await lab.output('n2', [
+    'sh',
+    '-c',
+    'until krgadm log | grep -q "n2.*passed the self-test"; do sleep 0.1; done',
+  ]);
+  await lab.output('n2', ['mv', '/run/criu.kdat', '/run/saved.kdat']);
+  const script = 'exec 3< <(echo; exec sleep 60); read -r line <&3; migrate $! n2; kill $!';
+  const output = await runAsUser(script, []);
+  await lab.output('n2', ['mv', '/run/saved.kdat', '/run/criu.kdat']);
+  expect(output).toBe('');
+});
+
 const hasBwrap = existsSync('/usr/bin/bwrap');
 if (!hasBwrap) console.warn('krg-skip-ok: the tests of bwrap need the package bubblewrap');
 
