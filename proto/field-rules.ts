@@ -154,6 +154,7 @@ export const LIST_LENGTHS: Readonly<Record<string, number | undefined>> = {
   'SwimPacket.rumors': FEW_PER_NODE,
   'LoadWindow.reports': FEW_PER_NODE,
   'NodeFacts.cpuFeatures': 256, // the lists of all nodes must fit into one gossip message
+  'TreeDescription.cpuFeatures': 1024, // the agent puts these strings, which may be digits, into a Set
   'NodeFacts.labels': MAX_LABELS,
   'ReserveReply.updates': FEW_PER_NODE,
   'Roster.certificates': MAX_NODE,

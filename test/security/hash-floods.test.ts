@@ -8,6 +8,7 @@ import { ProcessListing } from '../../agent/api/processes/listing';
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
 import { renumberExternalLeaders } from '../../agent/checkpoint/restart-images';
 import { assertOwnProcesses } from '../../agent/migration/common/sanitize-description';
+import { requiredCpuFeatures } from '../../agent/migration/source/required-cpu-features';
 import { ghostsIn } from '../../agent/platform/criu/image-ghosts';
 import { ANSWERS_FILE, takeAnswers } from '../../agent/platform/criu/image-prctl';
 import { appendedEnds, sizesOfTerminals, writtenFiles } from '../../agent/platform/criu/images';
@@ -158,3 +159,11 @@ test('the PIDs in a request for a listing', () =>
     const listing = new ProcessListing(agent as never, {} as never, {} as never, () => 0, {} as never);
     return () => listing.list({ pids, withReasons: false, withRelatives: false, node: 0 });
   }));
+
+test("the code addresses in a returned tree's description do not collide", () =>
+  expectNoSlowdown(
+    ordinaryNumbers,
+    collidingNumbers,
+    (codeAddresses) => () =>
+      requiredCpuFeatures({ processes: [], code: [] }, { cpuFeatures: [], codeAddresses }, []),
+  ));

@@ -48,11 +48,11 @@ export function unsafePointReason(
   { directories, directoryPairs }: WalkSigns,
   carried: readonly string[] = [],
 ): Refusal | undefined {
-  const exempt = new Set(carried);
-  const walked = directories.find(({ fd }) => !isMereHandle(fd) && !exempt.has(fingerprintOf(fd)));
+  const exempt = new Set(carried.map((fingerprint) => `#${fingerprint}`)); // see proto/number-set.ts
+  const walked = directories.find(({ fd }) => !isMereHandle(fd) && !exempt.has(`#${fingerprintOf(fd)}`));
   if (walked !== undefined)
     return refusal('directory-open', { pid: walked.pid, fd: walked.fd.fd, path: walked.fd.link });
-  const pair = directoryPairs.find(({ inodes }) => !exempt.has(digest(inodes)));
+  const pair = directoryPairs.find(({ inodes }) => !exempt.has(`#${digest(inodes)}`));
   return pair && refusal('directory-walk', { pid: pair.pid });
 }
 

@@ -1,6 +1,7 @@
 // Determines which CPU features a process tree may depend on, so that the tree migrates only to compatible
 // nodes. A program detects CPU features when it starts, and a library does so when it is loaded. A tree that
 // has done neither since arriving on this node therefore needs no more features than before. Pure functions.
+import { NumberSet } from '../../../proto/number-set';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcMap } from '../../platform/linux/proc/proc';
@@ -25,7 +26,8 @@ export function encodeCodeMappings(maps: readonly ProcMap[]): number[] {
         .map((address) => Number.parseInt(address, 16) / PAGE_BYTES);
       return start * MAX_PAGES + ((end - start) % MAX_PAGES);
     });
-  return [...new Set(mappings)].sort((item, other) => item - other);
+  // The program chooses its addresses, and could make them collide in a Set.
+  return mappings.sort((item, other) => item - other).filter((item, index) => item !== mappings[index - 1]);
 }
 
 /**
@@ -44,7 +46,7 @@ export function requiredCpuFeatures(
   localFeatures: readonly string[],
 ): string[] {
   if (arrivalRecord?.cpuFeatures === undefined) return [...localFeatures];
-  const knownMappings = new Set(arrivalRecord.codeAddresses);
+  const knownMappings = new NumberSet(arrivalRecord.codeAddresses ?? []);
   const isUnchanged =
     processes.every(({ stat }) => (stat.flags & PF_FORKNOEXEC) !== 0) &&
     code.every((mapping) => knownMappings.has(mapping));
