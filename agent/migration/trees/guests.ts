@@ -299,7 +299,9 @@ export class Guests extends EventEmitter<GuestsEvents> {
     const strays = this.orphansOf({ pid, generation }, treePids);
     if (strays.length === 0 || treePids.length === 0 || guest === undefined) return;
     const { isSuspended: _isSuspended, postcopySource: _memory, ...record } = guest.record;
-    const leftRecord = { ...record, generation: -generation };
+    // Each visit can leave a record, and an untrusted node chooses the lengths of the tree's lists.
+    const emptied = { channels: [], openDirectories: [], codeAddresses: [] };
+    const leftRecord = { ...record, ...emptied, generation: -generation };
     this.recordStore.write(keyOf(leftRecord), leftRecord); // write the record before populating the cgroup
     if (this.cgroups.isIdleGuest(name)) this.cgroups.markIdle(`guests/${pid}.${-generation}`);
     if (leftRecord.limits !== undefined)

@@ -71,3 +71,14 @@ test('keeps the record of a generation that arrives while the killed generation 
   await guests.kill(guest, 'a test');
   expect([...guests.recordedNames()]).toEqual([`${PID}.2`]);
 });
+
+test("keeps none of a departed tree's large lists in the record of its orphans", () => {
+  const { guests, guest, setPopulated } = addGuest();
+  Object.assign(guest.record, { channels: ['large'], openDirectories: ['large'], codeAddresses: ['large'] });
+  const trackLeftBehind = jest.fn();
+  Object.assign(guests, { orphansOf: () => [{ outerPid: 4_194_304 }], trackLeftBehind });
+  guests.leaveBehind(guest.record, [PID]);
+  setPopulated(0);
+  expect(trackLeftBehind).toHaveBeenCalledTimes(1);
+  expect(JSON.stringify(trackLeftBehind.mock.calls)).not.toContain('large');
+});
