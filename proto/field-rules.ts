@@ -112,6 +112,7 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'NodeFacts.mac': maxLength(6),
   'NodeFacts.agentVersion': identifier,
   'NodeFacts.cpuFeatures': matches(/^\w{0,24}$/, 'a valid CPU feature'),
+  'TreeDescription.cpuFeatures': matches(/^\w{0,24}$/, 'a valid CPU feature'),
   'NodeFacts.labels': matches(LABEL_PATTERN, 'a valid label'),
   'NodeFacts.gpus': between(0, MAX_GPUS),
   'PrepareRequest.gpus': between(0, MAX_GPUS),
