@@ -1,7 +1,7 @@
 // Tests the progress line of migrate, checkpoint and a drain in a real terminal (tmux). A failpoint pauses
 // each operation, so that the operation is long on any machine.
-import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { whilePaused } from '../../helpers/failpoints';
 import type { Lab } from '../../helpers/lab';
 import { eventually, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -27,20 +27,9 @@ afterAll(async () => {
   await lab.stop();
 });
 
-/** Runs `action` while the failpoint `name` pauses the agent of `node`. */
-async function whilePaused(node: string, name: string, action: () => Promise<unknown>): Promise<void> {
-  const failpoint = join('/proc', String(lab.initPid(node)), 'root/run/krg/failpoints', name);
-  writeFileSync(failpoint, 'pause');
-  try {
-    await action();
-  } finally {
-    rmSync(failpoint);
-  }
-}
-
 test('shows a migration’s phase, bytes and rate on a terminal only, and erases the line before the result', async () => {
   const errors = join(scratch.path, 'errors');
-  await whilePaused('n1', 'source-round', async () => {
+  await whilePaused(lab, 'n1', 'source-round', async () => {
     // The second command joins the same migration.
     await terminal.run(
       `(migrate --mode precopy ${pid} n2 2>${errors} &); migrate -v --mode precopy ${pid} n2`,
@@ -56,7 +45,7 @@ test('shows a migration’s phase, bytes and rate on a terminal only, and erases
 });
 
 test('shows the progress of a checkpoint on another node', async () => {
-  await whilePaused('n2', 'source-frozen', async () => {
+  await whilePaused(lab, 'n2', 'source-frozen', async () => {
     await terminal.run(`checkpoint -q ${pid}`);
     await terminal.waitForScreen(new RegExp(`^checkpointing ${pid}: writing memory, \\d\\dM`));
   });
@@ -65,7 +54,7 @@ test('shows the progress of a checkpoint on another node', async () => {
 });
 
 test('shows how many processes a drain has left, and erases the line before each result', async () => {
-  await whilePaused('n2', 'source-dumped', async () => {
+  await whilePaused(lab, 'n2', 'source-dumped', async () => {
     await terminal.run('krgadm nodes expel --guests n2');
     await terminal.waitForScreen(/^expelling guests: 0 of 1 process done, 1 remaining \[\d+s\]\n*$/);
   });

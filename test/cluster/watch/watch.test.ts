@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import type { LocalAgent } from '../../../cli/in-agent/agent-client';
 import type { ClusterChange__Output, Process__Output, Viewer } from '../../../proto';
 import { formatRefusal } from '../../../proto/errors';
+import { whilePaused } from '../../helpers/failpoints';
 import type { Lab } from '../../helpers/lab';
-import { eventually, migrateTo, pidOf, tryMigrate } from '../../helpers/migration';
+import { eventually, pidOf, tryMigrate } from '../../helpers/migration';
 import { callAgent, connectTo } from '../../helpers/node-client';
 import type { TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -84,9 +85,17 @@ test("reports a loop's CPU demand, lists the loop throughout its migration, and 
   const [observed] = await waitForLoops(([item]) => (item?.demand ?? 0) > 0.85);
   expect(observed).toMatchObject({ pid, node: 1, home: 1 });
   locations = [];
-  await migrateTo(lab, pid, 'n3');
+  // The agent polls its migrations in progress, and can miss a migration that is not held up.
+  const { migrating } = await whilePaused(lab, 'n1', 'home-prepared', async () => {
+    const pending = { migrating: tryMigrate(lab, pid, 'n3') };
+    await eventually(
+      async () => migrations,
+      (seen) => seen.includes(`${pid} 1 3`),
+    );
+    return pending;
+  });
+  expect(await migrating).toMatchObject({ ok: true });
   await waitForLoops(([item]) => item?.node === 3 && item.nmigs === 1 && item.demand > 0.5);
-  expect(migrations).toContain(`${pid} 1 3`);
   expect(locations.filter((location) => !location.includes(`${pid} `))).toEqual([]);
   running.kill();
   await waitForLoops((all) => all.length === 0);
