@@ -145,6 +145,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   killedBeforeCheckpoint: readonly number[] = [];
   /** The Terminate requests that await a reply, by `PID.GENERATION`. */
   readonly exitReports = new Map<string, Promise<boolean>>();
+  /** The periodic check is sending the exit reports that have had no reply. */
+  isRepeatingExitReports = false;
   /** Set from the `gone` event until the relay is up again. */
   gone: { readonly generation: number; readonly reason: string } | undefined;
   /** True if the guest is gone and the deputies are being killed. */

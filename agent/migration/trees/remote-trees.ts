@@ -526,14 +526,24 @@ export class RemoteTrees {
 
   /**
    * Periodic maintenance: declares silent nodes dead, connects to late deputies, and reports pending exits to
-   * nodes that are reachable again.
+   * nodes that are reachable again. Waits for no reply, because one node must not delay the checks of other trees.
    */
-  async check(nowMs: number): Promise<void> {
+  check(nowMs: number): void {
     for (const tree of this.all()) {
       tree.checkNodeFailure(nowMs);
       void tree.connectDeputies(this.isOriginal); // finds deputies that appeared since the last attempt
-      if (tree.isJoined && (tree.record.unreportedKills?.length ?? 0) > 0) await this.reportExits(tree);
+      if (tree.isJoined && (tree.record.unreportedKills?.length ?? 0) > 0) this.repeatExitReports(tree);
     }
+  }
+
+  private repeatExitReports(tree: RemoteTree): void {
+    if (tree.isRepeatingExitReports) return;
+    tree.isRepeatingExitReports = true;
+    void this.reportExits(tree)
+      .catch((error: unknown) =>
+        this.log.error({ pid: tree.record.pid, error: String(error) }, 'cannot report exits'),
+      )
+      .finally(() => (tree.isRepeatingExitReports = false));
   }
 
   // The previous node may still hold a frozen copy, if the earlier agent died before sending Discard.

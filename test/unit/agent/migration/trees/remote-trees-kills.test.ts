@@ -52,13 +52,12 @@ test('receives the totals if the periodic check runs while the exit report await
   jest.spyOn(tree, 'isJoined', 'get').mockReturnValue(true);
 
   tree.emit('ended', ROOT, 0, false);
-  const check = trees.check(0);
+  trees.check(0);
   // The remote node forgets the guest at the first request, and answers any further request sooner.
   for (const reply of replies.slice(1)) reply({ ok: true, value: { usage: null, fileRoundTrips: null } });
   replies[0]?.({ ok: true, value: { usage, fileRoundTrips: null } });
 
   expect(await totals).toEqual(usage);
-  await check;
 });
 
 test("receives the totals if the root ends while a child's exit report awaits its reply", async () => {
@@ -92,8 +91,23 @@ test("reports a child's kill to the target too if the source has acknowledged th
   await immediate();
   trees.commit({ ...tree.record, generation: 2, node: 4 });
   trees.unlock(ROOT);
-  await trees.check(0);
-  await trees.check(0);
+  trees.check(0);
+  await immediate();
+  trees.check(0);
 
   expect(nodes).toEqual([3, 4]);
+});
+
+test("checks other trees for failed nodes while one tree's node withholds a reply", () => {
+  const trees = newTrees(() => new Promise(() => undefined));
+  const record = { pid: ROOT, pids: [ROOT], generation: 1, channels: [], node: 3 };
+  const stalled = trees.commit({ ...record, unreportedKills: [CHILD] } as never);
+  const other = trees.commit({ ...record, pid: CHILD + 1, node: 4 } as never);
+  jest.spyOn(stalled, 'isJoined', 'get').mockReturnValue(true);
+  for (const tree of [stalled, other]) jest.spyOn(tree, 'connectDeputies').mockResolvedValue();
+  const checkNodeFailure = jest.spyOn(other, 'checkNodeFailure');
+
+  trees.check(0);
+
+  expect(checkNodeFailure).toHaveBeenCalledTimes(1);
 });
