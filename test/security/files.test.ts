@@ -285,10 +285,22 @@ describe('a directory of another mount namespace', () => {
     return lab.exec('n1', ['bash', '-c', script], { cwd: '/' });
   };
 
-  test('is not replaced as the working directory of a remote exec', async () => {
-    expect((await withOtherRoot('cd $root/var; krgrun --node n2 ls || echo refused')).stdout).toBe(
-      'refused\n',
+  test.each(['home', 'node'])(
+    'is not replaced as the working directory of a remote exec with %s files',
+    async (files) => {
+      const { stdout } = await withOtherRoot(
+        `cd $root/var; krgrun --files ${files} --node n2 ls || echo refused`,
+      );
+      expect(stdout).toBe('refused\n');
+    },
+  );
+
+  test.each(['checkpoint $!', 'migrate $! n2'])('prevents `%s` as the working directory', async (command) => {
+    const program = `${setprivFor(ATTACKER).join(' ')} sh -c "echo; exec sleep 60"`;
+    const { stderr } = await withOtherRoot(
+      `exec 3< <(cd $root/var; exec ${program}); read -r line <&3; ${command}; kill $!`,
     );
+    expect(stderr).toMatch(refusalText('directory-from-other-mount-namespace'));
   });
 
   test('prevents a migration as the root directory', async () => {

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import type { FileIdentity, FileIdentity__Output } from '../../../proto';
-import { refusal, type Refusal } from '../../../proto/errors';
+import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import { readMounts, rootOf, type Mount } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
@@ -52,6 +52,7 @@ async function readMountView(
  *
  * @param lookup resolves the `procPath` of each file
  * @param reference a process in the same mount namespace as the tree
+ * @throws {RefusalError} if a working directory belongs to another mount namespace
  */
 export async function identifyFiles(
   files: Pick<UserFiles, 'kernel'>,
@@ -67,6 +68,12 @@ export async function identifyFiles(
     if (stat === undefined || (stat.path !== file.path && stat.inode !== file.inode)) return [];
     return [{ ...file, stat, access: provenAccess(file, stat, mountView.mounts.get(stat.mountId)?.device) }];
   });
+  // A user chooses the path of such a directory, which root would then look up and open.
+  const foreign = existing.find(
+    ({ use, stat }) => isWorkingDirectory(use) && !mountView.mounts.has(stat.mountId),
+  );
+  if (foreign !== undefined)
+    throw new RefusalError(refusal('directory-from-other-mount-namespace', { path: foreign.path }));
   const isCompared = ({ use, stat }: (typeof existing)[number]): boolean =>
     isRegular(stat.mode) && !isWritten(use);
   const content = await readFingerprints(existing.filter(isCompared), lookup);
@@ -327,6 +334,10 @@ function fingerprintOf(header: Buffer): string {
   return id === undefined ? `head ${createHash('sha256').update(header).digest('hex')}` : `build-id ${id}`;
 }
 
+function isWorkingDirectory(use: string): boolean {
+  return use === 'cwd' || use === 'open-cwd';
+}
+
 function isRegular(mode: number): boolean {
   return (mode & constants.S_IFMT) === constants.S_IFREG;
 }
@@ -345,7 +356,7 @@ function differentFileRefusal(file: FileIdentity__Output): Refusal {
 
 /** Describes a process's file for a refusal message, as in "the open file /tmp/x". */
 export function describeFile({ path, use }: Pick<FileIdentity__Output, 'path' | 'use'>): string {
-  if (use === 'cwd' || use === 'open-cwd') return `the working directory ${path}`;
+  if (isWorkingDirectory(use)) return `the working directory ${path}`;
   return `the ${USES_WITHOUT_DESCRIPTOR.has(use) ? '' : 'open '}${use === 'directory' ? 'directory' : 'file'} ${path}`;
 }
 

@@ -115,7 +115,7 @@ export async function gatherLaunchFacts(
   const reopened = plan.value.inheritedFds.map((fd) => ({ pid: process.pid, fd }));
   const pathReason =
     nodeFileReason(new Set([process.pid]), reopened, readMounts('self')) ??
-    (await foreignDirectoryReason(agent, process, nodeFiles).catch((error: unknown) =>
+    (await foreignDirectoryReason(agent, process).catch((error: unknown) =>
       failure('cannot examine the working directory', error),
     ));
   if (pathReason !== undefined) return refused(pathReason);
@@ -132,9 +132,8 @@ export async function gatherLaunchFacts(
 async function foreignDirectoryReason(
   { files }: Pick<AgentContext, 'files'>,
   { outerPid }: NodeProcess,
-  nodeFiles: boolean,
 ): Promise<Refusal | undefined> {
-  const [directory] = nodeFiles ? [] : await files.follow([`/proc/${outerPid}/cwd`]);
+  const [directory] = await files.follow([`/proc/${outerPid}/cwd`]);
   return directory === undefined || readMounts('self').has(directory.mountId)
     ? undefined
     : refusal('directory-from-other-mount-namespace', { path: directory.path });
