@@ -415,6 +415,20 @@ export const MIGRATION_REFUSALS = {
     summary: "A descendant runs one of krg's helper programs, or is not an ordinary member of the tree.",
     remedy: 'Retry after that descendant has exited.',
   },
+  'tainted-record-too-large': {
+    kind: 'not-permitted',
+    message: ({ pid, bytes, limit }: { pid: number; bytes: number; limit: number }) =>
+      `${pid} has run on an untrusted node, and its processes and streams need a record of ${bytes} bytes, but the limit is ${limit}`,
+    summary: "A tainted tree's record would take too much of the target's memory.",
+    remedy: 'Try again when the tree has fewer processes.',
+  },
+  'too-many-tainted-orphans': {
+    kind: 'not-permitted',
+    message: ({ pid, count }: { pid: number; count: number }) =>
+      `${pid} has run on an untrusted node, and such trees of its user have left ${count} groups of orphans on the target`,
+    summary: "A user's tainted trees have left too many processes behind on the target.",
+    remedy: 'Find the orphans with `krgps`, and end them.',
+  },
   'foreign-pid-claimed': {
     kind: 'not-permitted',
     message: ({ pid, claimedPid }: { pid: number; claimedPid: number }) =>

@@ -4,6 +4,8 @@ import { EventEmitter, once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { assertRecordFits } from '../../agent/migration/target/record-limits';
+import { changeImage, readImage } from '../../agent/platform/criu/image-format';
 import { sanitizeDescription } from '../../agent/migration/common/sanitize-description';
 import { Guests } from '../../agent/migration/trees/guests';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
@@ -106,6 +108,24 @@ test("bounds the memory size that an untrusted node reports by the tree's limit"
   const sanitizedSize = (limits: object | null): number =>
     sanitizeDescription({ processes: [], rssBytes: 2 ** 50 } as never, { limits } as never).rssBytes;
   expect([{ memoryBytes: 1000 }, { pids: 5 }, null].map(sanitizedSize)).toEqual([1000, 2 ** 50, 2 ** 50]);
+});
+
+test("refuses a tainted tree whose user's tainted trees have left too many groups of orphans", () => {
+  const tainted = { pid: 65_601, generation: 1, user: { uid: 1000 }, sandbox: { isConfined: true } };
+  const arriveAmong = (others: object) => (): void =>
+    assertRecordFits(tainted as never, {
+      allWithLeftBehind: () => Array<never>(64).fill({ record: { ...tainted, ...others } } as never),
+    });
+  expect(arriveAmong({ generation: -1 })).toThrow('64 groups of orphans');
+  expect(arriveAmong({})).not.toThrow();
+  expect(arriveAmong({ generation: -1, user: { uid: 1001 } })).not.toThrow();
+  expect(arriveAmong({ generation: -1, sandbox: {} })).not.toThrow();
+});
+
+test('writes no edited image that exceeds the size limit', () => {
+  writeFileSync(join(directory, 'files.img'), 'small');
+  expect(() => changeImage(directory, 'files.img', () => Buffer.alloc(17 << 20))).toThrow('size limit');
+  expect(String(readImage(join(directory, 'files.img')))).toBe('small');
 });
 
 test('lowers the memory limit again when post-copy has finished', () => {

@@ -121,6 +121,21 @@ test('lets neither CRIU nor the tree list the image directory', async () => {
   expect(await returnHome()).toMatch(refusalText('criu-restore-failed', 'Permission denied'));
 });
 
+test('keeps only a small record of a returning tree, whatever the node reports', async () => {
+  const closed = `{ id: 20, kind: 'pipe', direction: 'out', fd: -1, pid: ${pid}, path: 'a'.repeat(100_000) }`;
+  await lie(
+    `(description) => ({ ...description, channels: [...description.channels, ${closed}, ${closed}] })`,
+  );
+  expect(await returnHome()).toMatch(refusalText('tainted-record-too-large'));
+  await lie(
+    `(description) => ({ ...description, code: Array(60_000).fill(1000), openDirectories: Array(60_000).fill('abc') })`,
+  );
+  expect(await returnHome()).toBe('migrated');
+  expect(
+    Number(await lab.output('n1', ['stat', '-c', '%s', `/run/krg/state/guests/${pid}.json`])),
+  ).toBeLessThan(50_000);
+});
+
 test('refuses a checkpoint or a migration that names a process outside the tree', async () => {
   const victim = Number(await lab.output('n1', ['pgrep', '-ox', 'krgd']));
   const member = `{ ...description.processes[0], pid: ${victim} }`;

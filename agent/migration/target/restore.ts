@@ -22,6 +22,7 @@ import {
   type RestoringPhase,
 } from './incoming-tree';
 import type { GuestRecord, ChannelRecord } from '../../platform/daemon/record-store';
+import { arrivalHints, assertRecordFits } from './record-limits';
 import { connectSockets } from './connect-sockets';
 import {
   channelsAfterRestore,
@@ -127,6 +128,7 @@ export async function restorePaused(
   assignCapabilityCgroups(agent.cgroups, plan, restored);
   applyGuestLimits(agent.cgroups, plan);
   const record = buildGuestRecord(tree, plan, channels, notifyFilter);
+  assertRecordFits(record, agent.guests);
   agent.guests.writePaused(record);
   stepTimer.end('record');
   const members = tree.processes.flatMap((pid) => restored.get(pid) ?? []);
@@ -255,9 +257,7 @@ function buildGuestRecord(
     user: { uid, gid },
     hasKillFilter: notifyFilter?.reportsKill === true,
     hasShimFilter: notifyFilter !== undefined,
-    openDirectories: description.openDirectories,
-    cpuFeatures: description.cpuFeatures,
-    codeAddresses: description.code,
+    ...arrivalHints(description),
     cpuMsBefore: description.cpuMs,
     usageBefore: description.guestUsage,
     startTimeMs: description.startTimeMs,

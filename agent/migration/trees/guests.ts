@@ -110,12 +110,12 @@ export class Guests extends EventEmitter<GuestsEvents> {
    * leftover.
    */
   recordedNames(): Set<string> {
-    return new Set(this.recordStore.readAll().map((record) => `${record.pid}.${record.generation}`));
+    return new Set(Array.from(this.recordStore.each(), (record) => `${record.pid}.${record.generation}`));
   }
 
   /** Returns the IDs of the memory-transfer connections of all recorded guests. */
   dataLinkIds(): string[] {
-    return this.recordStore.readAll().map(pagesId);
+    return Array.from(this.recordStore.each(), pagesId);
   }
 
   /**
@@ -127,7 +127,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
       await Cgroups.kill(this.cgroupOf({ pid, generation })).catch((error: unknown) =>
         this.log.warn({ pid, error: String(error) }, 'a killed guest has not exited yet'),
       );
-    if (this.guests.get(pid) === undefined && this.recordedNames().has(`${pid}.${generation}`))
+    if (this.guests.get(pid) === undefined && this.recordStore.get(pid)?.generation === generation)
       this.recordStore.remove(pid);
     this.removeCgroupWhenEmpty({ pid, generation });
   }

@@ -273,16 +273,20 @@ export function changeEntries(image: Buffer, change: (message: Buffer) => Buffer
 /**
  * Rewrites one image file of a dump. Does nothing if the file does not exist or `change` returns the same
  * buffer.
+ *
+ * @throws if the file exceeds `maxBytes` before or after the change. A forged image can repeat a field that grows.
  */
 export function changeImage(
   directory: string,
   name: string,
   change: (image: Buffer) => Buffer,
-  maxBytes?: number,
+  maxBytes = MAX_IMAGE_BYTES,
 ): void {
   const file = join(directory, name);
   if (!existsSync(file)) return;
   const before = readImage(file, maxBytes);
   const after = change(before);
+  if (after.length > maxBytes)
+    throw new Error(`the edited ${file} exceeds the size limit of ${maxBytes} bytes`);
   if (after !== before) writeFileSync(file, after);
 }

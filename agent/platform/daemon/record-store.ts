@@ -4,7 +4,7 @@
 // tree started. A tree that runs on a remote node is a "guest" there, and each of its original processes is
 // replaced at home by a "deputy", a small relay with the same PID. A "shim" is the guest's parent on the
 // remote node. See docs/design/migration-protocol.md.
-import { chmodSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile, syncDirectory } from './replace-file';
 import type { Export } from '../../../proto/generated/control';
@@ -47,10 +47,21 @@ export class RecordStore<T> {
 
   /** Reads all records. Ignores the temporary file of an interrupted write. */
   readAll(): T[] {
-    return readdirSync(this.directory)
-      .filter((name) => name.endsWith('.json'))
-      .map((name) => this.read(name))
-      .filter((record) => record !== undefined);
+    return [...this.each()];
+  }
+
+  /** Yields the records one at a time, for a caller that keeps only a part of each. */
+  *each(): Generator<T> {
+    for (const name of readdirSync(this.directory)) {
+      const record = name.endsWith('.json') ? this.read(name) : undefined;
+      if (record !== undefined) yield record;
+    }
+  }
+
+  /** Reads one record, or returns undefined if the key has none. */
+  get(key: number): T | undefined {
+    const name = `${key}.json`;
+    return existsSync(join(this.directory, name)) ? this.read(name) : undefined;
   }
 
   // Without fsync, a power loss can leave a file that exists but has lost its contents. Such a record is
