@@ -110,16 +110,23 @@ const ATTACKS = {
     report((await connectVerified()).getPeerCertificate().subject.CN);
   },
 
-  // Reports how many of 70 connections to a silent server stay open.
-  async heldConnections(commonName) {
-    presentChain(commonName, '');
-    server.on('secureConnection', (socket) => socket.on('error', () => {}));
-    const sockets = [];
-    while (sockets.length < 70) {
-      sockets.push(await connectVerified());
-      http2.connect('https://node', { createConnection: () => sockets.at(-1) }).on('error', () => {});
+  // Reports how many of 70 calls, each with a connection of its own, a server can keep waiting.
+  async heldConnections() {
+    const silent = http2.createSecureServer({ cert: pem, key: pem });
+    await once(silent.listen(0, '127.0.0.1'), 'listening');
+    const credentials = grpc.credentials.createSsl(null, null, null, { rejectUnauthorized: false });
+    let waiting = 70;
+    for (let count = waiting; count > 0; count--) {
+      new grpc.Client(`127.0.0.1:${silent.address().port}`, credentials, {
+        'grpc.ssl_target_name_override': 'node',
+        'grpc.use_local_subchannel_pool': 1,
+        'krg.sender': { id: 2, isUntrusted: true },
+      }).makeUnaryRequest('/a/b', Buffer.from, String, '', () => waiting--);
+      const [stream] = await once(silent, 'stream');
+      stream.on('error', () => {});
     }
-    report(sockets.filter(({ destroyed }) => !destroyed).length);
+    for (let polls = 0; waiting > 64 && polls < 500; polls++) await pause(10);
+    report(waiting);
   },
 
   // Reports how many sessions survive, of which each was destroyed during the write of its SETTINGS frame.

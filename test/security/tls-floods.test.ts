@@ -120,7 +120,7 @@ test("a client survives a crafted certificate beside the server's own", async ()
 });
 
 test('keeps at most 64 outgoing connections to an untrusted node', async () => {
-  expect(await attack('heldConnections', 'krg-host-2')).toBe('64');
+  expect(await attack('heldConnections')).toBe('64');
 });
 
 test('frees closed HTTP/2 sessions whose settings the peer has not acknowledged', async () => {

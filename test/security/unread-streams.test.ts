@@ -2,13 +2,13 @@
 // connection ends. Needs no lab.
 import { randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
-import http2, { type ServerHttp2Stream } from 'node:http2';
+import http2, { type Http2Session, type ServerHttp2Stream } from 'node:http2';
 import { createServer, Socket, type AddressInfo } from 'node:net';
 import { PassThrough, type Readable } from 'node:stream';
 import { Client, credentials, Server } from '@grpc/grpc-js';
 import { Subchannel } from '@grpc/grpc-js/build/src/subchannel';
 import { FrameFilter } from '../../agent/cluster/rpc/frame-filter';
-import { MessageSplitter } from '../../agent/cluster/rpc/grpc-framing';
+import { MessageSplitter, SENDER_OPTION } from '../../agent/cluster/rpc/grpc-framing';
 import { installStreamGuard } from '../../agent/cluster/rpc/grpc-streams';
 import { budgetOf } from '../../agent/cluster/rpc/peer-budget';
 import { coalesceQueuedChunks } from '../../agent/platform/daemon/coalesce-chunks';
@@ -144,6 +144,68 @@ test.each([
     await hasEnded;
     const { http2Stream } = createCall.mock.results[0]?.value as { http2Stream: Readable };
     await eventually(() => Promise.resolve(http2Stream.destroyed), Boolean);
+  } finally {
+    createCall.mockRestore();
+    client.close();
+    server.close();
+  }
+});
+
+test('closed clients keep at most 64 unfinished handshakes with an untrusted node', async () => {
+  const server = createServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const peers: Socket[] = [];
+  try {
+    while (peers.length < 70) {
+      const client = new Client(
+        `127.0.0.1:${(server.address() as AddressInfo).port}`,
+        credentials.createSsl(),
+        {
+          'grpc.ssl_target_name_override': 'n2',
+          [SENDER_OPTION]: { id: 2, isUntrusted: true },
+        },
+      );
+      client.getChannel().getConnectivityState(true);
+      const [peer] = (await once(server, 'connection')) as [Socket];
+      peers.push(peer);
+      await once(peer, 'data');
+      client.close();
+    }
+    await eventually(
+      () => Promise.resolve(peers.filter(({ destroyed }) => !destroyed).length),
+      (open) => open === 64,
+    );
+  } finally {
+    for (const peer of peers) peer.destroy();
+    server.close();
+  }
+});
+
+test('a client closes a connection on which the requests of ended calls pile up', async () => {
+  const server = http2.createServer({ settings: { maxConcurrentStreams: 0 } });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const createCall = jest.spyOn(Subchannel.prototype, 'createCall');
+  const client = new Client(
+    `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    credentials.createInsecure(),
+  );
+  try {
+    const calls = Array.from({ length: 4200 }, () =>
+      client.makeUnaryRequest(
+        '/a/b',
+        () => Buffer.alloc(0),
+        String,
+        {},
+        () => undefined,
+      ),
+    );
+    const [session] = (await once(server, 'session')) as [Http2Session];
+    await eventually(
+      () => Promise.resolve(createCall.mock.results.length),
+      (count) => count === calls.length,
+    );
+    for (const call of calls) call.cancel();
+    await eventually(() => Promise.resolve(session.destroyed), Boolean);
   } finally {
     createCall.mockRestore();
     client.close();

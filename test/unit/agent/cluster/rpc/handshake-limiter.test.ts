@@ -23,3 +23,11 @@ test('closes a socket when a new connection comes from the same address and port
   for (const socket of sockets) limiter.add(socket);
   expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true, false]);
 });
+
+// On Node.js 20.19, an accepted socket has no error listener, like the plain socket here.
+test('survives an error on an accepted socket that no handler has taken', () => {
+  const socket = Object.assign(new Socket(), { _parent: new Socket() });
+  createTlsServer({}).emit('secureConnection', socket);
+  socket.emit('error', new Error('bad record MAC'));
+  expect(socket.destroyed).toBe(true);
+});
