@@ -10,6 +10,7 @@
 #include "lib/linux-calls.h"
 #include "lib/lock-copies.h"
 #include "lib/root-socket.h"
+#include "lib/sandbox.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -120,7 +121,7 @@ static int fetch_locked_file(const char *address, unsigned long lock_id, int fla
     return fd;
 }
 
-int reopen_root_opened(const char *text, int *target_fd) {
+int reopen_root_opened(const char *text, const char *sandbox_holder, int *target_fd) {
     unsigned flags;
     long long offset;
     unsigned long device;
@@ -136,7 +137,9 @@ int reopen_root_opened(const char *text, int *target_fd) {
     }
     const char *path = text + used;
     if (*path == '@') return fetch_locked_file(path + 1, strtoul(id.text, NULL, 10), (int)flags, offset);
-    int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), fd = -1;
+    int root = sandbox_holder == NULL ? open("/", O_PATH | O_DIRECTORY | O_CLOEXEC)
+                                      : open_holder_file(sandbox_holder, "root", O_PATH | O_DIRECTORY);
+    int fd = -1;
     int path_fd = root < 0 ? -1 : resolve_as_root(root, path, &root_controlled);
     if (path_fd < 0 || fstat(path_fd, &file_stat) != 0) fail("cannot open %s: %s", path, strerror(errno));
     else if (!root_controlled || file_stat.st_dev != device ||

@@ -39,8 +39,11 @@ int resolve_as_root(int root, const char *path, bool *root_controlled);
  *
  * If PATH is "@ADDRESS", UNIQUE_ID is a decimal lock ID. The function then fetches the open file that holds
  * this lock from the krg-homefs file server at that abstract socket address.
+ *
+ * Unless `sandbox_holder` is NULL, the file is opened through the mounts of that sandbox (lib/sandbox.h),
+ * because CRIU cannot dump a file of another mount namespace.
  */
-int reopen_root_opened(const char *text, int *target_fd);
+int reopen_root_opened(const char *text, const char *sandbox_holder, int *target_fd);
 
 /*
  * Like fork(2), but parent and child share the working directory (CLONE_FS). A process can get a working

@@ -256,7 +256,7 @@ static void check_terminal(const struct plan *plan) {
 static void open_files(struct plan *plan) {
     for (int i = 0; i < plan->root_opened_count; i++) {
         struct root_opened *file = &plan->root_opened[i];
-        if ((file->fd = reopen_root_opened(file->text, &file->target_fd)) >= 0) continue;
+        if ((file->fd = reopen_root_opened(file->text, NULL, &file->target_fd)) >= 0) continue;
         remove_images(plan->images);
         die(EXIT_REFUSED, "cannot restart process %ld: %s", plan->pid, failure());
     }

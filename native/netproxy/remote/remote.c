@@ -23,6 +23,7 @@
 #include "netproxy/remote/guest-ports.h"
 #include "netproxy/remote/keepalive.h"
 #include "netproxy/remote/namespace.h"
+#include "netproxy/remote/nosuid-mounts.h"
 #include "netproxy/remote/peer-socket.h"
 #include "netproxy/remote/port-barrier.h"
 #include "netproxy/remote/port-reservations.h"
@@ -464,6 +465,7 @@ static void init_remote(void) {
     if (config->sockets != NULL && !open_departure_listener(config->sockets))
         report_fatal("the address of the handover socket is already in use");
     if (config->sandbox_holder != NULL) init_services(config->sandbox_holder);
+    else if (!enter_nosuid_mounts()) report_fatal(failure());
     enter_network();
     if (!open_reconnect_listener() || !open_barrier_socket())
         report_fatal("the socket name krg-netproxy is already in use in the sandbox");
