@@ -80,7 +80,6 @@ const SEND_TIMEOUT_MS = 500_000;
 // The agent holds the manifests of all jobs at once, so an untrusted node must not choose their size. Only a
 // restart reads these fields, and a tainted checkpoint serves only for failover.
 const NO_RESTART_FIELDS = { channels: [], lost: [], criuVersion: '' };
-const MAX_UNTRUSTED_PROCESSES = 4096; // more live processes would exceed the limit on a checkpoint's files
 const QUOTA_ERROR_CODE = 'EDQUOT';
 const DENIED_FILE_PATTERN = /^cannot write ([ -~]+): Operation not permitted$/; // native/pages/fetch-broker.c
 
@@ -362,8 +361,6 @@ function checkDescription(
   isTrusted: boolean,
 ): Result<TreeDescription__Output> {
   if (reported.tree?.pid !== home.pid) return refuse('checkpoint-identity-mismatch', { pid: home.pid });
-  if (!isTrusted && reported.processes.length > MAX_UNTRUSTED_PROCESSES)
-    throw new Error(`the checkpoint has more than ${MAX_UNTRUSTED_PROCESSES} processes`);
   try {
     const bounded = applyHomeRecord(reported, home, isTrusted);
     const description = home.taint === undefined ? bounded : withHomeSettings(bounded, home.taint);

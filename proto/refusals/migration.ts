@@ -415,6 +415,13 @@ export const MIGRATION_REFUSALS = {
     summary: "A descendant runs one of krg's helper programs, or is not an ordinary member of the tree.",
     remedy: 'Retry after that descendant has exited.',
   },
+  'tainted-tree-too-large': {
+    kind: 'not-permitted',
+    message: ({ pid, count, limit }: { pid: number; count: number; limit: number }) =>
+      `${pid} has ${count} processes, but a tree that has run on an untrusted node may have only ${limit}`,
+    summary: 'A tainted tree has too many processes for a migration or checkpoint.',
+    remedy: 'Try again when the tree has fewer processes.',
+  },
   'tainted-record-too-large': {
     kind: 'not-permitted',
     message: ({ pid, bytes, limit }: { pid: number; bytes: number; limit: number }) =>

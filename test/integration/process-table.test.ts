@@ -229,12 +229,12 @@ test('frees the PID of a memory holder that exits before the next refresh', asyn
   const holder = await spawnSleeper();
   table.setGuestNamespace(readProcLink(holder.pid, 'ns/pid') ?? '');
   const { pid = 0 } = refreshAndFind(table, holder.pid) ?? {};
-  expect(table.isGuestPidTaken(pid)).toBe(true);
+  expect(table.takenGuestPids().has(pid)).toBe(true);
   table.setMemoryHolders(new Set([holder.pid]));
   holder.kill('SIGKILL');
   await once(holder, 'exit');
   table.refresh();
-  expect(table.isGuestPidTaken(pid)).toBe(false);
+  expect(table.takenGuestPids().has(pid)).toBe(false);
 });
 
 test('detects a UID change soon after a process starts, even without a name change', async () => {

@@ -120,6 +120,23 @@ test("charges a handler's asynchronous steps, but neither other work nor what ou
   expect(Math.floor(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0))).toBe(100);
 }, 60_000);
 
+test.each([
+  ['refused', { refusal: { code: 'pid-in-use' } }, 100],
+  ['successful', {}, 0],
+])('charges a migration only if it fails: %s', async (_title, reply, chargedMs) => {
+  let usedUs = 0;
+  jest
+    .spyOn(process, 'cpuUsage')
+    .mockImplementation((since) => ({ user: usedUs - (since?.user ?? 0), system: 0 }));
+  const sender = { id: 13, isUntrusted: true } as const;
+  const charge = jest.spyOn(budgetOf(sender), 'charge');
+  const url = await serve(sender, () => delay(1).then(() => ((usedUs += 100_000), reply)), 'Migrate');
+  const session = connect(url).on('error', () => undefined);
+  expect(await callUnary(session, '/krg.Peer/Migrate', Buffer.alloc(0))).toMatchObject({ status: 0 });
+  session.destroy();
+  expect(Math.floor(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0))).toBe(chargedMs);
+});
+
 test('limits the handlers that still run for canceled calls, until the handlers respond', async () => {
   const sender = { id: 14, isUntrusted: true } as const;
   let [onStarted, respond] = [(): void => undefined, (): void => undefined];

@@ -121,6 +121,14 @@ test('lets neither CRIU nor the tree list the image directory', async () => {
   expect(await returnHome()).toMatch(refusalText('criu-restore-failed', 'Permission denied'));
 });
 
+test('refuses a description with thousands of processes', async () => {
+  await hostile.run(`hostile.forgers.Describe = ({ description }) =>
+    ({ description: { ...description, processes: Array(5000).fill({ pid: ${pid} }) } })`);
+  expect(await returnHome().finally(() => hostile.stopForging())).toMatch(
+    refusalText('tainted-tree-too-large'),
+  );
+});
+
 test('keeps only a small record of a returning tree, whatever the node reports', async () => {
   const closed = `{ id: 20, kind: 'pipe', direction: 'out', fd: -1, pid: ${pid}, path: 'a'.repeat(100_000) }`;
   await lie(

@@ -5,7 +5,7 @@ import { createHook, executionAsyncResource } from 'node:async_hooks';
 import type { PeerBudget } from './peer-budget';
 
 interface Account {
-  readonly budget: PeerBudget;
+  readonly budget: Pick<PeerBudget, 'charge'>;
   isOpen: boolean;
 }
 
@@ -51,7 +51,7 @@ function close(account: Account): void {
  * Runs `work`, and charges `budget` for the CPU time of `work` and of all callbacks that descend from `work`. The
  * charges end when `work` throws or calls `finish`, so a timer or socket that outlives the work is not charged.
  */
-export function runCharged(budget: PeerBudget, work: (finish: () => void) => void): void {
+export function runCharged(budget: Account['budget'], work: (finish: () => void) => void): void {
   const [account, outer] = [{ budget, isOpen: true }, current];
   if (openCount++ === 0) hook.enable();
   switchTo(account);
@@ -63,4 +63,19 @@ export function runCharged(budget: PeerBudget, work: (finish: () => void) => voi
   } finally {
     switchTo(outer?.isOpen === true ? outer : undefined);
   }
+}
+
+/** Like `runCharged`, but charges `budget` only at the end, and only if `work` reports a failure to `finish`. */
+export function runChargedOnFailure(
+  budget: Account['budget'],
+  work: (finish: (hasFailed: boolean) => void) => void,
+): void {
+  let totalMs = 0;
+  runCharged({ charge: (ms) => void (totalMs += ms) }, (finish) =>
+    work((hasFailed) => {
+      switchTo(undefined); // adds the time of the current callback
+      finish();
+      if (hasFailed) budget.charge(totalMs);
+    }),
+  );
 }

@@ -43,7 +43,7 @@ import {
 import { printable } from '../../../proto/printable';
 import { sanitizeMessage, validateMessage } from '../../../proto/validate';
 import { scanMessage } from '../../../proto/wire-scan';
-import { runCharged } from './async-charges';
+import { runCharged, runChargedOnFailure } from './async-charges';
 import { CallAccount } from './call-account';
 import {
   chargeIncompleteRequests,
@@ -311,13 +311,20 @@ function trySerialize(serialize: CallSchema['serializeResponse'], message: unkno
 }
 
 // Charges each handler to its caller. For a restricted caller, the asynchronous steps up to the response count
-// too. Migrate is exempt, because a drain must not delay the node's other messages, and the tree's lock already
-// limits that work.
+// too. A successful Migrate is free, because a drain must not delay the node's other messages. The node then has
+// one guest fewer, whereas it can repeat a failed Migrate forever.
 function withCharges(name: string, handle: Handler): Handler {
   return (call, respond) => {
     const { sender } = gatedCallOf(call);
-    if (respond === undefined || !isRestricted(sender) || name === 'Migrate')
+    if (respond === undefined || !isRestricted(sender))
       return budgetOf(sender).measure(() => handle(call, respond));
+    if (name === 'Migrate')
+      return runChargedOnFailure(budgetOf(sender), (finish) =>
+        handle(call, (error, reply) => {
+          finish(error !== null || Boolean((reply as { refusal?: unknown }).refusal));
+          respond(error, reply);
+        }),
+      );
     runCharged(budgetOf(sender), (finish) =>
       handle(call, (...reply) => {
         respond(...reply);

@@ -14,6 +14,7 @@ import { NumberSet } from '../../../proto/number-set';
 import { decodeSets } from '../../../proto/capability-cgroup';
 
 const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create pseudoterminals
+const MAX_UNTRUSTED_PROCESSES = 4096; // more live processes would exceed the limit on a checkpoint's files
 
 /**
  * Returns a copy of `reported` in which the user, the parent and all limits are replaced by the home node's own
@@ -63,12 +64,13 @@ export function sanitizeDescription(
  * tree, or have been forked on the reporting `node`. Descriptors, sockets and terminals must belong
  * to those processes.
  *
- * @throws {RefusalError} if the description names any other process
+ * @throws {RefusalError} if the description names any other process, or too many processes
  */
 export function assertOwnProcesses(
   { processes, channels, sockets, socketOptions, locks, terminals }: TreeDescription__Output,
   { pid, pids, forkedPids = [], node }: Pick<HomeRecord, 'pid' | 'pids' | 'forkedPids' | 'node'>,
 ): void {
+  assertFewProcesses(pid, processes);
   const members = processes.map((process) => process.pid);
   const [knownPids, memberSet] = [new Set([...pids, ...forkedPids]), new NumberSet(members)];
   const isPlausible = (member: number): boolean => knownPids.has(member) || isGuestRangePid(member, node);
@@ -88,6 +90,16 @@ export function assertOwnProcesses(
         holders.find((holder) => !memberSet.has(holder.pid))?.pid)
       : (members[0] ?? 0);
   if (claimedPid !== undefined) throw new RefusalError(refusal('foreign-pid-claimed', { pid, claimedPid }));
+}
+
+/**
+ * Limits the processes that an untrusted node lists for the tree `pid`, each of which costs the agent work.
+ *
+ * @throws {RefusalError} if the list is too long
+ */
+export function assertFewProcesses(pid: number, { length: count }: readonly unknown[]): void {
+  if (count > MAX_UNTRUSTED_PROCESSES)
+    throw new RefusalError(refusal('tainted-tree-too-large', { pid, count, limit: MAX_UNTRUSTED_PROCESSES }));
 }
 
 /** The part of a home record that bounds what a remote node may claim about the tree. */

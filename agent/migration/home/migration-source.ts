@@ -14,7 +14,7 @@ import { refusalIn, refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-
 import type { MigrationOptions } from '../common/operations';
 import { isUserListed } from '../../platform/linux/account-names';
 import type { StreamPosition } from '../../platform/daemon/record-store';
-import { applyHomeRecord } from '../common/sanitize-description';
+import { applyHomeRecord, assertFewProcesses } from '../common/sanitize-description';
 import type { AgentContext } from '../../context';
 import type { OwnerFields } from '../../../proto/owner';
 
@@ -134,7 +134,7 @@ export class RunningTreeSource implements MigrationSource {
     const request = { tree: before, target, generation: after.generation, mode, data, files, homeNetwork };
     const { force = false, needsPermission = false } = this.options;
     const owner = { ...this.owner, isUserListed: this.isUserListed };
-    return unwrapReply(
+    const reply = unwrapReply(
       await this.agent.peers.call(
         this.node,
         'Dump',
@@ -142,6 +142,8 @@ export class RunningTreeSource implements MigrationSource {
         DUMP_TIMEOUT_MS,
       ),
     );
+    if (!this.agent.peers.isTrusted(this.node)) assertFewProcesses(before.pid, reply.processes);
+    return reply;
   }
 
   // A source that does not answer cannot veto the commit, because the target may have the only copy of the tree.

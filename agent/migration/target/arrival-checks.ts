@@ -50,7 +50,8 @@ export async function checkArrival(
   const criuObstacle = await criuMismatchReason(agent.criuHealth, tree.criuVersion);
   const userObstacle = (await userMismatchRefusal(tree)) ?? (await accountRefusal(agent, tree));
   await waitForPids(agent.table, tree);
-  const conflicting = tree.processes.find((process) => agent.table.isGuestPidTaken(process.pid));
+  const takenPids = agent.table.takenGuestPids();
+  const conflicting = tree.processes.find(({ pid }) => takenPids.has(pid));
   if (conflicting !== undefined && isGuestRangePid(conflicting.pid, agent.peers.self.id))
     return refusal('pid-held-by-deputy', { pid: conflicting.pid });
   if (conflicting !== undefined) return refusal('pid-in-use', { pid: conflicting.pid });
@@ -82,11 +83,12 @@ export async function checkLocalFiles(
 // former copy, or the stand-in of a parent that follows its last child.
 async function waitForPids(table: ProcessTable, { processes }: TreeDescription__Output): Promise<void> {
   const pids = new Set(processes.map(({ pid }) => pid));
-  const isInTheWay = ({ pid, kind, stat }: NodeProcess): boolean =>
-    pids.has(pid) && (kind === 'krg' || (stat.flags & PF_EXITING) !== 0) && table.isGuestPidTaken(pid);
+  const isLeaving = ({ pid, kind, stat }: NodeProcess): boolean =>
+    pids.has(pid) && (kind === 'krg' || (stat.flags & PF_EXITING) !== 0);
   for (let polls = 0; polls < MAX_PID_POLLS; polls++) {
     table.refreshChanged();
-    if (!table.all().some(isInTheWay)) return;
+    const takenPids = table.takenGuestPids();
+    if (!table.all().some((process) => isLeaving(process) && takenPids.has(process.pid))) return;
     await pause(PID_POLL_INTERVAL_MS);
   }
 }

@@ -677,8 +677,9 @@ export class IncomingMigrations {
   // to root.
   private invalidateRestoredProcesses({ pids: processes }: GuestRecord): void {
     const { table } = this.agent;
+    const pids = new Set(processes);
     for (const { pid, kind, outerPid } of table.all())
-      if (kind === 'guest' && processes.includes(pid)) table.invalidate(outerPid);
+      if (kind === 'guest' && pids.has(pid)) table.invalidate(outerPid);
   }
 
   /**

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { readProcLinks, unlessStalled } from './proc/exec-locked-entries';
 import { findOutdatedChildren } from './ancestry';
 import { isClusterPid, localPid } from '../../../proto/pid';
+import { NumberSet } from '../../../proto/number-set';
 import {
   attempt,
   listPids,
@@ -383,9 +384,11 @@ export class ProcessTable {
     return isClusterPid(pid) && !(guest.uid === local.uid && this.hasMigrated(pid)) ? local : guest;
   }
 
-  /** Whether any process in the guest namespace has this PID, including zombies and deputies. */
-  isGuestPidTaken(pid: number): boolean {
-    return [...this.factsByPid.values()].some((facts) => facts.inGuest && facts.pid === pid);
+  /** Returns the PIDs of all processes in the guest namespace, including zombies and deputies. */
+  takenGuestPids(): NumberSet {
+    return new NumberSet(
+      [...this.factsByPid.values()].filter(({ inGuest }) => inGuest).map(({ pid }) => pid),
+    );
   }
 
   /**

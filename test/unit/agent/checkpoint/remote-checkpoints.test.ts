@@ -96,12 +96,13 @@ describe("the size of a tainted checkpoint's manifest", () => {
     const paths = { version: 1, images, complete: `${images}.complete`, directory: `${images}.kept` };
     const received = manifestOf({ ...REPORTED_DESCRIPTION, ...reported });
     const [request, facts] = [{ pid: PID } as never, { ...HOME_FACTS, taint } as never];
-    await acceptCheckpoint(agent, request, facts, UNTRUSTED_NODE, paths, {
+    const accepted = await acceptCheckpoint(agent, request, facts, UNTRUSTED_NODE, paths, {
       round: 0,
       transferToken: '',
       userName: 'anna',
       received,
     });
+    if (!accepted.ok) throw new Error(accepted.error.code);
     return statSync(join(paths.directory, MANIFEST_FILE)).size;
   }
 
@@ -118,7 +119,7 @@ describe("the size of a tainted checkpoint's manifest", () => {
 
   test('is bounded by a limit on the processes', async () => {
     const processes = new Array(4097).fill({ pid: PID });
-    await expect(manifestBytes({ processes })).rejects.toThrow('more than 4096 processes');
+    await expect(manifestBytes({ processes })).rejects.toThrow('tainted-tree-too-large');
   });
 });
 
