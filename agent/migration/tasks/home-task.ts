@@ -300,11 +300,14 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
 
   private acceptState(
     { data, outputBytes, stop }: Required<Pick<TaskMessage, 'data' | 'outputBytes' | 'stop'>>,
-    { output }: TaskGeneration,
+    from: TaskGeneration,
   ): void {
-    if (!this.state.update(data)) return void this.recover("the task's node sent an invalid state");
+    if (!this.state.update(data)) {
+      from.close(); // each further invalid state would start another generation
+      return void this.recover("the task's node sent an invalid state");
+    }
     this.checkpointOutputBytes = outputBytes;
-    output.release(outputBytes);
+    from.output.release(outputBytes);
     [this.losses, this.overdueSinceMs] = [0, undefined];
     const isAwaited = this.stateWait.onStateReceived(stop);
     if (!this.isMigrating) this.stateForwarder.forward(this.state); // migrate() forwards the state afterwards

@@ -4,6 +4,7 @@
 import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
 import { decodeRefusal } from '../../../proto/errors';
 import { foreignUserReason } from '../../cluster/rpc/peer-authorization';
+import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { TaskHost } from './task-host';
@@ -40,6 +41,7 @@ export class TaskGeneration {
   private readonly link: TaskLink;
   private readonly pendingReplies = new Map<TaskMessage['kind'], (refusal: Refusal | undefined) => void>();
   private precopiedState: Buffer | undefined;
+  private hasSentCode = false;
   isClosed = false;
 
   constructor(
@@ -57,8 +59,11 @@ export class TaskGeneration {
       ownerReason === undefined
         ? target && untrustedTargetRefusal(hostContext.peers, target, { kind: 'task' })
         : refuse('task-user-not-accepted', { restriction: ownerReason }).error;
+    // The gate charges another node for its messages.
+    const budget = node === hostContext.peers.self.id ? budgetOfUser(start.uid) : undefined;
     this.link = openTaskLink(hostContext.peers, hostContext.localHost, node, {
-      receive: (message) => this.receive(message),
+      receive: (message) =>
+        budget === undefined ? this.receive(message) : budget.measure(() => this.receive(message), 0),
       onLost: (message) => this.handleLinkLoss(message),
       freeBytes: listener.freeBytes,
     });
@@ -155,12 +160,18 @@ export class TaskGeneration {
   }
 
   private receive(message: TaskMessage): void {
-    if (message.kind === 'code') return void this.link.send({ kind: 'code', data: this.bundle });
+    if (message.kind === 'code') return this.sendCode();
     const settle = this.pendingReplies.get(message.kind);
     if (settle !== undefined) return settle(undefined);
     if (message.kind === 'refused') return this.settleAll(refusalOf(message));
     if (message.kind === 'output') this.output.append(message.data ?? Buffer.alloc(0));
     this.listener.receive(message);
+  }
+
+  // The request is tiny and the bundle may be large, so a repeated request gets no reply.
+  private sendCode(): void {
+    if (!this.hasSentCode) this.link.send({ kind: 'code', data: this.bundle });
+    this.hasSentCode = true;
   }
 
   private handleLinkLoss(message: string): void {

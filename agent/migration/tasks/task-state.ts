@@ -12,6 +12,7 @@ import type { MessageHandler } from './task-messages';
 export class TaskState {
   private latest: Buffer | undefined;
   private delta: Buffer | undefined;
+  private acceptsDelta = true;
 
   constructor(initial?: Buffer) {
     this.latest = initial;
@@ -26,11 +27,15 @@ export class TaskState {
     return this.bytes + (this.delta?.length ?? 0);
   }
 
-  /** Stores a new checkpoint or delta. Returns false for a delta that does not apply to the stored state. */
+  /**
+   * Stores a new checkpoint or delta. Returns false for a delta that does not apply to the stored state, or that
+   * follows another delta. A runner sends no such chain, in which each tiny message would cost a copy of the state.
+   */
   update(received: Buffer): boolean {
     if (!isDelta(received)) [this.latest, this.delta] = [received, undefined];
-    else if (isDeltaApplicable(this.materialize(), received)) this.delta = received;
+    else if (this.acceptsDelta && isDeltaApplicable(this.latest, received)) this.delta = received;
     else return false;
+    this.acceptsDelta = this.delta === undefined;
     return true;
   }
 

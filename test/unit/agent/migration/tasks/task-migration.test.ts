@@ -18,14 +18,17 @@ function usualReplies({ kind }: TaskMessage): TaskMessage[] {
 
 // Starts a task on node 1. `replies` overrides the usual replies, by node ID.
 async function startTask(replies: Record<number, Replies>, state?: Buffer): Promise<HomeTask> {
-  jest.mocked(openTaskLink).mockImplementation((_peers, _host, node, { receive }) => ({
-    send: (command) => {
-      for (const reply of replies[node]?.(command) ?? usualReplies(command))
-        setImmediate(() => receive(reply));
-    },
-    bufferedBytes: 0,
-    close: () => undefined,
-  }));
+  jest.mocked(openTaskLink).mockImplementation((_peers, _host, node, { receive }) => {
+    let isOpen = true;
+    return {
+      send: (command) => {
+        for (const reply of replies[node]?.(command) ?? usualReplies(command))
+          setImmediate(() => isOpen && receive(reply));
+      },
+      bufferedBytes: 0,
+      close: () => void (isOpen = false),
+    };
+  });
   const peers = { self: { id: 1 }, members: [], name: String };
   const task = new HomeTask({ peers } as never, {
     start: { checkpointMs: 0 } as never,
@@ -76,4 +79,27 @@ test('applies the final delta to a pre-copy checkpoint that still waits for its 
   expect(await task.migrate(2)).toMatchObject({ ok: true });
   expect(received?.equals(final)).toBe(true);
   task.close();
+});
+
+test.each<[string, TaskMessage[], TaskMessage['kind'], number]>([
+  ['requests for the code', [{ kind: 'code' }], 'code', 1],
+  [
+    'invalid states',
+    [
+      { kind: 'checkpoint', data: STATE },
+      { kind: 'checkpoint', data: Buffer.from('krgdiff\n0000') },
+    ],
+    'prepare',
+    2,
+  ],
+])('reacts only once to a flood of %s', async (_title, messages, reaction, count) => {
+  const commands: string[] = [];
+  const flood = Array.from({ length: 50 }, () => messages).flat();
+  const task = await startTask({
+    1: ({ kind }) => (commands.push(kind), kind === 'hold' ? flood : undefined),
+  });
+  task.onDrain(); // sends `hold`
+  await new Promise(setImmediate);
+  task.close();
+  expect(commands.filter((kind) => kind === reaction)).toHaveLength(count);
 });

@@ -39,3 +39,11 @@ test('rejects a delta against an unknown state, and keeps the current state', ()
   expect(state.update(deltaBetween(latest, precopied))).toBe(false);
   expect(state.materialize()?.equals(precopied)).toBe(true);
 });
+
+test('accepts only one delta for each full state, because a tiny delta costs a copy of the state', () => {
+  expect(state.update(deltaBetween(precopied, latest))).toBe(true);
+  state.materialize();
+  expect(state.update(deltaBetween(latest, precopied))).toBe(false);
+  state.update(latest);
+  expect(state.update(deltaBetween(latest, precopied))).toBe(true);
+});
