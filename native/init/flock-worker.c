@@ -34,7 +34,7 @@ static int waiter_count, init_socket;
 
 static void reply(struct flock_request request, int result) {
     /* Continuing a call would override a SECCOMP_RET_TRACE of the program's own filter. */
-    request.result = request.creates_namespace && result == PERFORM_LOCALLY ? WRONG_NODE : result;
+    request.result = request.concerns_root && result == PERFORM_LOCALLY ? WRONG_NODE : result;
     send(init_socket, &request, sizeof request, MSG_NOSIGNAL);
 }
 
@@ -89,7 +89,7 @@ static void finish_waiter(struct waiter *waiter) {
 static void handle_request(struct flock_request request) {
     char path[64];
     struct statfs file_system;
-    if (request.creates_namespace) snprintf(path, sizeof path, "/proc/%d/root", request.tid);
+    if (request.concerns_root) snprintf(path, sizeof path, "/proc/%d/root", request.tid);
     else snprintf(path, sizeof path, "/proc/%d/fd/%d", request.tid, request.fd);
     const int directory = open(path, O_PATH | O_DIRECTORY);
     if (directory < 0) return reply(request, errno == ENOMEM || errno == ENFILE ? ENOLCK : PERFORM_LOCALLY);

@@ -21,7 +21,7 @@ struct flock_request {
     uint64_t notification;
     pid_t tid;
     int fd, result;
-    bool creates_namespace; /* clone(2) or unshare(2); `fd` is unused */
+    bool concerns_root; /* clone(2), unshare(2) or chroot(2); `fd` is unused */
 };
 
 /*

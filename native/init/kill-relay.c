@@ -84,7 +84,7 @@ static void pass_to_worker(struct filter *filter, const struct seccomp_notif *no
     const struct flock_request request = {.notification = notification->id,
                                           .tid = (pid_t)notification->pid,
                                           .fd = (int)notification->data.args[0],
-                                          .creates_namespace = notification->data.nr != SYS_flock};
+                                          .concerns_root = notification->data.nr != SYS_flock};
     struct call *call = malloc(sizeof *call);
     if (filter->worker < 0) filter->worker = start_flock_worker(MAX_CALLS_PER_FILTER);
     if (call == NULL || send(filter->worker, &request, sizeof request, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) {

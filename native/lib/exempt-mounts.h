@@ -18,3 +18,7 @@ static inline int exempt_mount(const char *source, const char *target, const cha
                                const char *options) {
     return (int)syscall(SYS_mount, source, target, type, flags, options, (long)MOUNT_EXEMPTION);
 }
+
+static inline int exempt_chroot(const char *path) {
+    return (int)syscall(SYS_chroot, path, 0L, 0L, 0L, 0L, (long)MOUNT_EXEMPTION);
+}

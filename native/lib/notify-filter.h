@@ -8,6 +8,8 @@
  * - clone(2) and unshare(2) with CLONE_NEWNS, so that the tree returns home first. The kernel detaches a
  *   mount on homefs when a lookup of an ancestor fails, so a process could remove the mounts that confine
  *   that process. A filter cannot read the flags of clone3(2), and therefore also denies new mounts.
+ * - chroot(2), for the same purpose. Homefs shows a bind mount and its source as one directory, through which
+ * a process could leave the new root directory.
  *
  * The filter is the guest's oldest. The filter never leaves the node: the agent removes the filter from the
  * images, and the next shim installs a new one.

@@ -5,6 +5,7 @@
 #include "lib/syscall-filter.h"
 
 #include "lib/errors.h"
+#include "lib/exempt-mounts.h"
 #include "lib/privileges.h"
 
 #include <errno.h>
@@ -162,7 +163,7 @@ bool chroot_to_empty_file_system(void) {
     int root = syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0
                    ? (int)syscall(SYS_fsmount, context, FSMOUNT_CLOEXEC, MOUNT_ATTR_RDONLY)
                    : -1;
-    bool has_entered = root >= 0 && fchdir(root) == 0 && chroot(".") == 0;
+    bool has_entered = root >= 0 && fchdir(root) == 0 && exempt_chroot(".") == 0;
     close(context);
     if (root >= 0) close(root);
     return has_entered;

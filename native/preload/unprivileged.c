@@ -166,6 +166,12 @@ int mount(const char *source, const char *target, const char *type, unsigned lon
     return (int)preload_set_errno(preload_syscall6(SYS_mount, a));
 }
 
+/* Root's CRIU sets each process's root directory, even if that directory is already the current root. */
+__attribute__((visibility("default"))) int chroot(const char *path) {
+    const long a[6] = {(long)path, [5] = MOUNT_EXEMPTION};
+    return (int)preload_set_errno(preload_syscall6(SYS_chroot, a));
+}
+
 long init_userfaultfd(int fd, void *api) {
     struct uffdio_api requested = *(struct uffdio_api *)api;
     long result = preload_syscall(SYS_ioctl, fd, (long)UFFDIO_API, (long)api, 0);

@@ -10,6 +10,7 @@
 
 #include "cluster-proc/encoded-owner.h"
 #include "lib/errors.h"
+#include "lib/exempt-mounts.h"
 #include "lib/privileges.h"
 #include "lib/syscall-filter.h"
 
@@ -55,7 +56,7 @@ static size_t max_owners(struct encoded_view view) {
 static bool confine(const struct snapshot *snapshot) {
     static const struct syscall_rule WRITER_RULES[] = {ALLOW(openat), ALLOW(mkdirat), ALLOW(symlinkat)};
     static const struct user DECODER = {.uid = CLUSTER_PROC_UID, .gid = CLUSTER_PROC_UID};
-    if (snapshot != NULL && (fchdir(snapshot->directory) != 0 || chroot(".") != 0))
+    if (snapshot != NULL && (fchdir(snapshot->directory) != 0 || exempt_chroot(".") != 0))
         return fail("cannot enter the snapshot: %m");
     if (close_range(0, ~0U, 0) != 0 ||
         !(geteuid() == 0 ? switch_credentials(&DECODER, 0) : keep_capabilities(0)))

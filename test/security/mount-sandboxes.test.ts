@@ -42,6 +42,12 @@ if (!hasBwrap) console.warn('krg-skip-ok: the tests of bwrap need the package bu
   expect(await runAsUser(script, prefix)).toBe('n1\n');
 });
 
+test('chroot returns home, or else fails', async () => {
+  const command = '/usr/sbin/chroot / readlink /run/krg/node';
+  expect(await runAsUser(`krgrun --node n2 ${command}`, [])).toBe('n1\n');
+  expect(await runAsUser(`krgrun --node n2 unshare -r ${command}`)).toContain('Object is remote');
+});
+
 test("root's program cannot mount while remote, and returns home with only its own filter", async () => {
   const script = `mkfifo input; mkdir target
 step() { echo >&3; until [ -s report ]; do sleep 0.05; done; cat report; rm report; }

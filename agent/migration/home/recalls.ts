@@ -9,7 +9,7 @@ import { FRAME } from '../../platform/native/frames';
 
 const MAPPING_REASON = 'a process on the home node has opened a file that the process has mapped writable';
 const SPECIAL_FILE_REASON =
-  'the process uses a named pipe or a Unix socket, locks a directory, or creates a mount namespace';
+  'the process uses a named pipe or a Unix socket, locks a directory, calls chroot, or creates a mount namespace';
 // Transient refusals. The server keeps the tree waiting, and asks again.
 const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
   'connect-in-progress',

@@ -21,8 +21,8 @@ import {
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { sandboxOf } from '../trees/tree-sandbox';
 
-// open, connect, sendto, sendmsg, bind, clone, flock, creat, openat, unshare, sendmmsg and openat2 on x86-64
-const HELD_SYSCALLS: ReadonlySet<number> = new Set([2, 42, 44, 46, 49, 56, 73, 85, 257, 272, 307, 437]);
+// open, connect, sendto, sendmsg, bind, clone, flock, creat, chroot, openat, unshare, sendmmsg and openat2 on x86-64
+const HELD_SYSCALLS: ReadonlySet<number> = new Set([2, 42, 44, 46, 49, 56, 73, 85, 161, 257, 272, 307, 437]);
 const SYSCALL = {
   read: 0,
   write: 1,

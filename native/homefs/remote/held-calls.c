@@ -102,7 +102,7 @@ bool hold_after_reply(const struct fuse_in_header *in, uint64_t kernel_unique, u
 static bool connects_processes(const struct held_call *call, int number) {
     if (call->in.opcode == FUSE_MKNOD) return number == SYS_bind;
     if (call->type == S_IFDIR) /* fcntl(2) takes only read locks on a directory */
-        return number == SYS_flock || number == SYS_clone || number == SYS_unshare;
+        return number == SYS_flock || number == SYS_clone || number == SYS_unshare || number == SYS_chroot;
     if (call->type == S_IFIFO)
         return number == SYS_open || number == SYS_creat || number == SYS_openat || number == SYS_openat2;
     return number == SYS_connect || number == SYS_sendto || number == SYS_sendmsg || number == SYS_sendmmsg;

@@ -1,7 +1,8 @@
 /*
  * Holds the system calls that would use a named pipe or a Unix socket of the home's files, or lock one of the
  * home's directories, in `krg-homefs remote`, while the home node recalls the process tree
- * (home/special-files.h). A call that creates a mount namespace is reported as a directory lock.
+ * (home/special-files.h). A call that creates a mount namespace or changes the root directory is reported as
+ * a directory lock.
  *
  * FUSE does not report such a call. The kernel does check the file's permissions first, with a FUSE_GETATTR,
  * bind(2) causes a FUSE_MKNOD, and flock(2) causes a FUSE_GETXATTR through init/flock-hook.h or
