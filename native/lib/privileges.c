@@ -43,6 +43,9 @@ bool switch_credentials(const struct user *user, uint64_t capabilities) {
 }
 
 bool become_namespace_owner(void) {
-    static const uid_t NAMESPACE_OWNER_UID = 65526;
-    return seteuid(NAMESPACE_OWNER_UID) == 0 && keep_capabilities(UINT64_MAX);
+    /* Follows the IDs of mapped users (agent/platform/linux/mapped-users.ts), far above those of accounts. */
+    static const uid_t OWNER_UID = 0x78010000;
+    static const uid_t CONTAINER_OWNER_UID = 65526; /* for a container that has only 16-bit IDs */
+    return (seteuid(OWNER_UID) == 0 || (errno == EINVAL && seteuid(CONTAINER_OWNER_UID) == 0)) &&
+           keep_capabilities(UINT64_MAX);
 }

@@ -143,10 +143,13 @@ test('the owner can neither control the guest nor read its data', async () => {
   await guest.finish();
 });
 
-test("UID 0 without capabilities gains none through the guest's user namespace", async () => {
+test.each([
+  ['UID 0 without capabilities', '--bounding-set=-all'],
+  ['an account with UID 65526', '--reuid=65526'],
+])("%s gains no capabilities through the guest's user namespace", async (_title, option) => {
   const guest = await startGuest();
   const namespace = `/proc/${await outerPidOf(guest.pid)}/ns/user`;
-  const service = `setpriv --bounding-set=-all nsenter --user=/dev/stdin true <${namespace}`;
+  const service = `setpriv ${option} nsenter --user=/dev/stdin true <${namespace}`;
   expect(await ws.exec('n2', 'root', service)).toMatchObject(refusedWith('Operation not permitted'));
   await guest.finish();
 });
