@@ -19,6 +19,7 @@ export function printable(text: string): string {
 export function maskCharacters(text: string, pattern: RegExp): string {
   if (text.search(pattern) < 0) return text;
   const units = Buffer.from(text, 'utf16le');
-  for (const { index } of text.matchAll(pattern)) units.writeUInt16LE(QUESTION_MARK, 2 * index);
+  // Unlike `matchAll`, `test` allocates no object for each match.
+  while (pattern.test(text)) units.writeUInt16LE(QUESTION_MARK, 2 * (pattern.lastIndex - 1));
   return units.toString('utf16le');
 }

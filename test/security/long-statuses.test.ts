@@ -81,3 +81,18 @@ os.setgroups(list(range(500000, 500800))); ready()`);
   expect(alone.status).toMatch(/^Groups:\t(\d{6} ){800}$/m);
   expect(crowded.status).toMatch(/^Groups:\t(\d{6} ){100,150}\nNS/m);
 });
+
+test("shares the bytes of a command line among the rows of a process's threads", async () => {
+  const { pid } = process;
+  const crowded = { pid, outerPid: pid, uid: 0, schedstat: '', stat: { ...readStat(pid), threads: 32_768 } };
+  const agent = {
+    table: { refreshChanged: jest.fn() },
+    files: { procMemory: { read: () => [Buffer.alloc(4096, 'a')] } },
+  };
+  const listing = { visibleProcesses: () => [crowded], clusterPid: () => pid };
+  const source = Object.assign(new ViewSource(agent as never, listing as never), {
+    relationsOf: () => ({ pid, state: '' }),
+  }) as unknown as ViewSource;
+  const { rows } = await source.snapshot(['threads']);
+  expect(rows.slice(0, 2).map((row) => decodeRow(row).cmdline.length)).toEqual([4096, 256]);
+});

@@ -218,7 +218,7 @@ export class ViewSource {
    * `generation` (a snapshot's number within its series) that the other node last received.
    */
   async snapshotDelta({ kinds, series, generation }: ProcViewRequest__Output): Promise<ProcViewReply> {
-    const name = [...kinds].sort().join(',');
+    const name = [...new Set(kinds)].sort().join(',');
     const { rows, uptimeMs, machine } = await this.snapshot(kinds);
     if (this.seriesByKinds.size >= MAX_ACTIVE_SERIES && !this.seriesByKinds.has(name))
       this.seriesByKinds.clear();
@@ -378,6 +378,7 @@ export class ViewSource {
         pid: relations.pid,
         ...splitStat(stat, relations),
         status: rewriteStatus(status, relations),
+        cmdline: leader.cmdline.slice(0, requested.maxBytes),
         files: new Map(),
       });
     }

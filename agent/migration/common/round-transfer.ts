@@ -124,7 +124,8 @@ async function receiveInto(
   let tree: TreeRef__Output | null = null;
   for await (const message of stream) {
     const chunk = message as ImageChunk__Output;
-    tree = chunk.tree ?? tree;
+    if (tree !== null && chunk.tree !== null) throw new Error('a stream may start only one round');
+    tree ??= chunk.tree;
     const accepted = tree === null ? '' : accept(tree);
     if (typeof accepted !== 'string') return accepted;
     if (chunk.tree !== null) directory = createRoundDirectory(accepted, chunk.round);

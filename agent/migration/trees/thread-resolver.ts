@@ -5,6 +5,7 @@ import { isClusterPid, parseAlias, type ThreadsReply, type ThreadsRequest } from
 import { ok, type Result } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { clusterVisiblePid } from './process-relations';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import { readGuestGroup, readThreadGroup } from '../../platform/linux/proc/proc';
 
 const RPC_TIMEOUT_MS = 4000; // below the deadlines of the command-line client
@@ -24,13 +25,19 @@ export class ThreadResolver {
    * Resolves each ID on this node. A thread ID yields the PID of its process. The ID of a guest process or of
    * a guest's process group yields itself. Any other ID, including the PID of a local process, yields 0.
    */
-  resolveLocally({ tids = [] }: ThreadsRequest): ThreadsReply {
+  async resolveLocally({ tids = [] }: ThreadsRequest): Promise<ThreadsReply> {
     const { table } = this.agent;
     table.refreshChanged();
     const guests = table.all().filter(({ kind }) => kind === 'guest');
     const groups = new Set(guests.map(({ outerPid }) => readGuestGroup(outerPid)?.inner));
     const groupOf = (tid: number): number => (isClusterPid(tid) && groups.has(tid) ? tid : 0);
-    return { pids: tids.map((tid) => this.processOf(tid) || groupOf(tid)) };
+    const pids: number[] = [];
+    const timeSlice = new TimeSlice();
+    for (const tid of tids) {
+      pids.push(this.processOf(tid) || groupOf(tid));
+      await timeSlice.yieldIfExpired();
+    }
+    return { pids };
   }
 
   /**
@@ -43,9 +50,9 @@ export class ThreadResolver {
     const { peers, gossip } = this.agent;
     const request = { tids: [...tids] };
     // Read at the same time as the other nodes, so that a migrating process is seen on at least one node.
-    const localPids = this.resolveLocally(request).pids ?? [];
+    const local = this.resolveLocally(request);
     let notFound: Result<undefined> = ok(undefined);
-    const peerReplies = await Promise.all(
+    const remote = Promise.all(
       peers.otherNodes.map(async ({ id }) => {
         const isNeeded = peers.isTrusted(id) && gossip.failureDetector.isReachable(id);
         const answer = await peers.call(
@@ -58,6 +65,7 @@ export class ThreadResolver {
         return { node: id, pids: answer.ok ? answer.value.pids : [] };
       }),
     );
+    const [{ pids: localPids = [] }, peerReplies] = await Promise.all([local, remote]);
     peerReplies.sort(
       (left, right) => Number(peers.isTrusted(right.node)) - Number(peers.isTrusted(left.node)),
     );

@@ -95,6 +95,8 @@ export class ProcessTable {
   private readonly factsByPid = new Map<number, ProcessFacts>();
   private readonly processes = new Map<number, NodeProcess>();
   private children: ReadonlyMap<number, NodeProcess[]> | undefined;
+  /** The outer PIDs for each cluster-wide PID. Built on demand, and may name processes that have ended. */
+  private outerPidsByPid: Map<number, number[]> | undefined;
   /** Since the last repair of the parent links: the PIDs whose process has exited, and those that were read. */
   private readonly endedPids = new Set<number>();
   private readonly rereadPids = new Set<number>();
@@ -276,6 +278,7 @@ export class ProcessTable {
     const entry = this.factsByPid.has(outerPid) ? keepIfIdle(old, current) : current;
     this.children = undefined;
     this.factsByPid.set(outerPid, facts);
+    this.outerPidsByPid = undefined;
     this.processes.set(outerPid, entry);
     this.rereadPids.add(outerPid);
     return entry;
@@ -376,8 +379,9 @@ export class ProcessTable {
    * namespace. The exception is a guest that has returned home before its frozen original has become a deputy.
    */
   byPid(pid: number): NodeProcess | undefined {
-    const found = this.all().filter(
-      (process) => process.pid === pid && (process.kind === 'local' || process.kind === 'guest'),
+    this.outerPidsByPid ??= indexByPid(this.processes.values());
+    const found = (this.outerPidsByPid.get(pid) ?? []).flatMap(
+      (outerPid) => this.processes.get(outerPid) ?? [],
     );
     const [guest, local] = ['guest', 'local'].map((kind) => found.find((process) => process.kind === kind));
     if (guest === undefined || local === undefined) return guest ?? local;
@@ -484,4 +488,14 @@ export function isHidden({ kind }: Pick<NodeProcess, 'kind'>): boolean {
  */
 export function hasHome(process: NodeProcess): boolean {
   return isClusterPid(process.pid);
+}
+
+function indexByPid(processes: Iterable<NodeProcess>): Map<number, number[]> {
+  const index = new Map<number, number[]>();
+  for (const { pid, outerPid } of processes) {
+    const outerPids = index.get(pid) ?? [];
+    outerPids.push(outerPid);
+    index.set(pid, outerPids);
+  }
+  return index;
 }

@@ -6,6 +6,7 @@ import type { Logger } from '../../platform/daemon/log';
 import { tryReadFile } from '../../platform/daemon/replace-file';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { Usage } from '../../platform/linux/resource-usage';
+import { NumberSet } from '../../../proto/number-set';
 
 /** A record takes about 400 bytes on disk, and the file holds up to twice this many records. */
 const MAX_RECORDS = 20_000;
@@ -101,7 +102,7 @@ export class JobHistory {
   /** Returns the newest records that match, newest first, and whether older records match too. */
   query(filter: JobFilter): { jobs: JobRecord[]; hasMore: boolean } {
     const { beforeSerial, sinceMs, command, node, pid, onlyFailed } = filter;
-    const uids = new Set(filter.uids);
+    const uids = new NumberSet(filter.uids);
     const matches = this.all()
       .filter((job) => job.endedMs >= sinceMs)
       .filter(

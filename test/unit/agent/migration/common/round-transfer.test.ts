@@ -21,3 +21,13 @@ test('rejects a round with more files than a process tree produces', async () =>
     rmSync(directory, { recursive: true });
   }
 }, 60_000);
+
+test('rejects a second round in one stream, because each round costs work on the file system', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-round-'));
+  const start = { tree: {}, round: 1, file: '' };
+  try {
+    await expect(receiveRound([start, start] as never, () => directory)).rejects.toThrow('only one round');
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});

@@ -9,7 +9,7 @@ const TIMEOUT = refuse('peer-timeout', { node: 'n2', from: 'n1', endpoint: 'n2:7
 /** Searches for PID on n1, which gets `replies` from n2 and n3. */
 function search(
   replies: readonly unknown[],
-  { isReachable = true, untrustedNode = 0 } = {},
+  { isReachable = true, untrustedNode = 0, ids = [PID] } = {},
 ): Promise<unknown> {
   const agent = {
     table: {
@@ -27,7 +27,7 @@ function search(
       call: (id: number) => replies[id - 2],
     },
   };
-  return new ThreadResolver(agent as never).resolveInCluster([PID]);
+  return new ThreadResolver(agent as never).resolveInCluster(ids);
 }
 
 test('reports the timeout of a living node, which may run the process', async () => {
@@ -44,4 +44,11 @@ test.each([
 test("prefers a trusted node's answer", async () => {
   const replies = [ok({ pids: [PID + 1] }), ok({ pids: [PID] })];
   expect(await search(replies, { untrustedNode: 2 })).toEqual([ok({ node: 3, pid: PID })]);
+});
+
+test('lets other work run during a search for thousands of IDs', async () => {
+  const otherWork = jest.fn();
+  setImmediate(otherWork);
+  await search([TIMEOUT, TIMEOUT], { ids: Array<number>(10_000).fill(PID) });
+  expect(otherWork).toHaveBeenCalled();
 });
