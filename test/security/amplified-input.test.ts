@@ -29,6 +29,7 @@ import { decodeRefusal, failure, refusal } from '../../proto/errors';
 import { validateMessage } from '../../proto/validate';
 import { isDeltaApplicable } from '../../task/delta';
 import { scratchDirectory } from '../helpers/scratch';
+import { readBuildId } from '../../agent/migration/preflight/elf';
 
 const EMPTY = Buffer.alloc(0);
 const HEADER = Buffer.alloc(8); // of a CRIU image
@@ -194,4 +195,20 @@ describe('stored values', () => {
     expect(isDeltaApplicable(Buffer.alloc(1 << 20), delta)).toBe(false);
     expect(parse.mock.calls.length).toBe(0);
   });
+});
+
+test("reads only the first notes of a user's ELF file, and no long build ID", () => {
+  const readIdAfter = (emptyNotes: number, idBytes: number): string | undefined => {
+    const words = new Uint32Array(4096);
+    words.set([0x464c457f, 0x101]); // 32 bits, little-endian
+    words.set([64, 0, 0, 32 << 16, 1], 7); // one program header, at byte 64
+    words.set([4, 96, 0, 0, 16_000], 16); // PT_NOTE, at byte 96
+    words.set([4, idBytes, 3, 0x554e47], 24 + 3 * emptyNotes);
+    return readBuildId(Buffer.from(words.buffer));
+  };
+  expect([readIdAfter(3, 2), readIdAfter(1000, 2), readIdAfter(3, 1000)]).toEqual([
+    '0000',
+    undefined,
+    undefined,
+  ]);
 });

@@ -4,6 +4,10 @@
 const PT_NOTE = 4;
 const NT_GNU_BUILD_ID = 3;
 const MAX_HEADERS = 256; // real files have about a dozen
+// A user writes the file, in which all headers can name the same notes. The agent caches the IDs.
+const MAX_NOTES_PER_SEGMENT = 16;
+const MAX_ID_BYTES = 64;
+const GNU_NAME = 0x474e5500; // "GNU\0"
 
 interface Layout {
   readonly bits: 32 | 64;
@@ -46,7 +50,11 @@ function readLayout(head: Buffer): Layout | undefined {
 }
 
 function readBuildIdNote(head: Buffer, { bits, entryBytes }: Layout, offset: number): string | undefined {
-  if (entryBytes < 32 || offset + entryBytes > head.length || head.readUInt32LE(offset) !== PT_NOTE)
+  if (
+    entryBytes < (bits === 64 ? 56 : 32) ||
+    offset + entryBytes > head.length ||
+    head.readUInt32LE(offset) !== PT_NOTE
+  )
     return undefined;
   const from = bits === 64 ? Number(head.readBigUInt64LE(offset + 8)) : head.readUInt32LE(offset + 4);
   const size = bits === 64 ? Number(head.readBigUInt64LE(offset + 32)) : head.readUInt32LE(offset + 16);
@@ -54,15 +62,15 @@ function readBuildIdNote(head: Buffer, { bits, entryBytes }: Layout, offset: num
 }
 
 function findBuildId(notes: Buffer): string | undefined {
-  for (let offset = 0; offset + 12 <= notes.length;) {
+  for (let count = 0, offset = 0; count < MAX_NOTES_PER_SEGMENT && offset + 16 <= notes.length; count++) {
     const nameBytes = notes.readUInt32LE(offset);
     const bytes = notes.readUInt32LE(offset + 4);
     const descriptorOffset = offset + 12 + padded(nameBytes);
-    const isGnu = notes.toString('latin1', offset + 12, offset + 12 + nameBytes) === 'GNU\0';
+    const isGnu = nameBytes === 4 && notes.readUInt32BE(offset + 12) === GNU_NAME;
     if (
       isGnu &&
       notes.readUInt32LE(offset + 8) === NT_GNU_BUILD_ID &&
-      descriptorOffset + bytes <= notes.length
+      bytes <= Math.min(MAX_ID_BYTES, notes.length - descriptorOffset)
     )
       return notes.toString('hex', descriptorOffset, descriptorOffset + bytes);
     offset = descriptorOffset + padded(bytes);

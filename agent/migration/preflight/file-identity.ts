@@ -7,6 +7,7 @@ import { constants } from 'node:fs';
 import type { FileIdentity, FileIdentity__Output } from '../../../proto';
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import { readMounts, rootOf, type Mount } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
@@ -180,9 +181,10 @@ async function findAll(
     root,
     restricted.map(({ path }) => path),
   );
+  const rootStats = new Map(restricted.map((file, index) => [file, byRoot[index]]));
   return wanted.map((file, index) => {
-    const isRestricted = restricted.includes(file);
-    return { file, isRestricted, stat: isRestricted ? byRoot[restricted.indexOf(file)] : byUser[index] };
+    const isRestricted = rootStats.has(file);
+    return { file, isRestricted, stat: isRestricted ? rootStats.get(file) : byUser[index] };
   });
 }
 
@@ -312,7 +314,9 @@ async function readFingerprints(
     true,
   );
   if (fingerprintCache.size + uncached.length > MAX_CACHED_FINGERPRINTS) fingerprintCache.clear();
+  const timeSlice = new TimeSlice();
   for (const [index, { procPath, stat }] of uncached.entries()) {
+    await timeSlice.yieldIfExpired();
     const current = read[index];
     if (current === undefined || current.dev !== stat.dev || current.inode !== stat.inode) continue;
     const content = fingerprintOf(current.head);
