@@ -60,6 +60,7 @@ static SSL_CTX *make_context(bool server) {
     SSL_CTX_set_ciphersuites(context, CIPHER);
     SSL_CTX_set1_groups_list(context, "X25519:P-256"); /* the default list has very slow groups */
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    SSL_CTX_set_max_cert_list(context, 0); /* decoding a crafted certificate can take gigabytes */
     SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 0);

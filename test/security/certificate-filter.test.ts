@@ -1,9 +1,11 @@
 // Tests that the agent rejects a TLS handshake before OpenSSL decodes expensive certificates. The peer presents a
 // valid certificate and pads its chain, so the handshake succeeds unless the filter rejects the padding.
 import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
+import { parseMemberCertificate } from '../../agent/cluster/rpc/member-certificate';
 import { startLab } from '../helpers/lab';
 import { startRootlessCluster } from '../helpers/rootless-cluster';
 
@@ -42,6 +44,7 @@ describe.each(['client', 'server'])('a %s with the longest valid names', (sender
     const kind = { owner: { uid: 2 ** 32 - 2, gid: 2 ** 32 - 2 } };
     const identity = { nodeId: 1000, nodeName: 'n'.repeat(63), address: 'a'.repeat(253), port: 65535, kind };
     const { certPem: cert, keyPem: key } = await issueNodeCertificate(authority, identity, new Date());
+    expect(cert.length).toBeLessThan(2560); // the limit in a roster
     const input = JSON.stringify({
       ca: authority.certPem,
       cert,
@@ -84,3 +87,12 @@ test('a rootless agent loads the filter', async () => {
     await cluster.stop();
   }
 }, 120_000);
+
+test("processes no extensions of a roster's certificate without a valid signature", () => {
+  const checkIssued = jest.spyOn(X509Certificate.prototype, 'checkIssued');
+  const authority = selfSigned('named_curve');
+  parseMemberCertificate(selfSigned('named_curve'), new X509Certificate(authority));
+  expect(checkIssued).not.toHaveBeenCalled();
+  parseMemberCertificate(authority, new X509Certificate(authority));
+  expect(checkIssued).toHaveBeenCalled();
+});

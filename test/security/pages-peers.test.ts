@@ -7,7 +7,8 @@ import { linkSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 
 import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
+import { createServer as createTlsServer, type TlsOptions, type TLSSocket } from 'node:tls';
+import { createAuthority } from '../../agent/cluster/rpc/certificates';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
@@ -61,10 +62,10 @@ const times = <Item>(length: number, make: (index: number) => Item): Item[] =>
 
 describe('the sender', () => {
   /** Starts a sender, and plays its target with `play`. Returns the target's port, which the caller closes. */
-  async function connectSender(play: (socket: TLSSocket) => void): Promise<Server> {
+  async function connectSender(play: (socket: TLSSocket) => void, options: TlsOptions = {}): Promise<Server> {
     const token = randomBytes(32);
     const target = createTlsServer(
-      { minVersion: 'TLSv1.3', pskCallback: () => token, ciphers: 'TLS_AES_128_GCM_SHA256' },
+      { minVersion: 'TLSv1.3', pskCallback: () => token, ciphers: 'TLS_AES_128_GCM_SHA256', ...options },
       (socket) => play(socket.on('error', () => undefined).resume()),
     );
     const port = createServer((socket) =>
@@ -97,6 +98,15 @@ describe('the sender', () => {
       1,
       times(8192, (index) => BigInt(batch * 8192 + index) * PAGE),
     );
+
+  test("rejects a target's certificate without decoding the certificate", async () => {
+    const { certPem: cert, keyPem: key } = await createAuthority('target', new Date());
+    const port = await connectSender(() => undefined, { cert, key, pskCallback: () => null });
+    await pages
+      .until(() => Boolean(pages.connectionError), TIMEOUT_MS, 'no verdict')
+      .finally(() => port.close());
+    expect(pages.connectionError).toContain('excessive message size');
+  });
 
   test('accepts requests that arrive before the memory is open', async () => {
     expect(await accepts([...times(100, (pid) => request(pid, [0n, PAGE])), separateRanges(1)])).toBe(true);

@@ -12,11 +12,14 @@ import type { Identity } from '../../cluster/rpc/identity';
 import { clusterSizeIn, type ClusterNode } from '../../cluster/rpc/member-names';
 import { Roster } from '../../cluster/rpc/roster';
 import type { Config } from '../../platform/config/config';
+import { tryLoadCertificateFilter } from '../../platform/native/certificate-filter';
 import { runChecks } from './checks';
 import { gatherMachine, readConfig, readIdentity } from './gather-machine';
 import { gatherPeers } from './gather-peers';
+import { NATIVE_DIRECTORY } from './gather-criu';
 
 async function examine(request: DoctorRequest): Promise<Finding[]> {
+  tryLoadCertificateFilter(NATIVE_DIRECTORY); // the checks report a missing build
   const config = readConfig(request);
   const identity = config.state === 'valid' ? readIdentity(config.value) : undefined;
   // First, because the synchronous programs that this step runs would distort the timing of the probes.

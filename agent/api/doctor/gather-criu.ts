@@ -11,7 +11,8 @@ import { Cgroups } from '../../platform/linux/cgroups';
 import { findCgroup2Mount } from '../../platform/linux/proc/proc';
 import type { MachineFacts } from './facts';
 
-const NATIVE_DIRECTORY = join(__dirname, '../../../../native/build'); // relative to dist/agent/api/doctor
+/** The directory of the C programs, relative to dist/agent/api/doctor. */
+export const NATIVE_DIRECTORY = join(__dirname, '../../../../native/build');
 
 /**
  * Checks CRIU's version, and reports the self-test that the agent has passed. Without such a result, the

@@ -17,6 +17,7 @@ import { createJoinClient, identifyServer, installJoinReply } from './join-clust
 import { CERTIFICATE_BACKDATE_MS, type Seed } from './join-diagnosis';
 import { answerChallenge, sealKey } from './sealed-key';
 import { checkCanBecomeNode, readIfExists, writePrivateFile, type NodePaths } from './node-files';
+import { isIssuedBy } from '../rpc/member-certificate';
 
 const DMI_DIRECTORY = '/sys/class/dmi/id';
 const MAX_CLOCK_SKEW_MS = 60_000;
@@ -137,7 +138,7 @@ export function clockCorrectionMs(
 ): number | undefined {
   const authority = new X509Certificate(caPem);
   const [validFromMs, expiresMs] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
-  const isIssued = certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+  const isIssued = isIssuedBy(authority, certificate);
   return !isIssued || (nowMs >= validFromMs && nowMs <= expiresMs)
     ? undefined
     : validFromMs + CERTIFICATE_BACKDATE_MS;

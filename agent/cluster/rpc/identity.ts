@@ -8,6 +8,7 @@ import type { Config } from '../../platform/config/config';
 import { replaceFile, syncDirectory } from '../../platform/daemon/replace-file';
 import { commonNameIn, kindOf, memberOf, tenureOf, type MemberKind, type NamedMember } from './member-names';
 import type { TlsFiles } from './peer-client';
+import { isIssuedBy } from './member-certificate';
 
 interface IdentityEvents {
   /**
@@ -159,7 +160,7 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
     keyPem,
   }: Pick<CertificatePair, 'certificate' | 'keyPem'>): boolean {
     const authority = new X509Certificate(this.ca);
-    const isIssued = certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+    const isIssued = isIssuedBy(authority, certificate);
     const member = memberOf(commonNameIn(certificate.subject));
     return (
       isIssued &&

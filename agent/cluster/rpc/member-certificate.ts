@@ -27,7 +27,7 @@ export interface Member extends ClusterNode {
 const NAME_PATTERN = /^(?=.*[A-Za-z])[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
 const ADDRESS_PATTERN = /^[A-Za-z0-9][A-Za-z0-9.-]{0,252}$/; // a host name or IPv4 address
 const ROSTER_URI_PATTERN = /(?:^|, )URI:krg:\/\/([A-Za-z0-9_.-]+)@([A-Za-z0-9.-]+):(\d{1,5})(?:,|$)/;
-const MAX_PEM_LENGTH = 8192; // krg's certificates have about 1000 characters
+const MAX_PEM_LENGTH = 2560; // krg's certificates have about 1000 characters
 
 /** The words that commands accept in place of a node. `--deny none` would not deny a node named `none`. */
 const KEYWORDS = new Set(['all', 'balance', 'best', 'home', 'none']);
@@ -48,12 +48,7 @@ export function isMemberAddress(address: string): boolean {
  */
 export function parseMemberCertificate(certPem: string, authority: X509Certificate): Member | undefined {
   const certificate = tryParseCertificate(certPem);
-  if (
-    certificate === undefined ||
-    !certificate.checkIssued(authority) ||
-    !certificate.verify(authority.publicKey)
-  )
-    return undefined;
+  if (certificate === undefined || !isIssuedBy(authority, certificate)) return undefined;
   const named = memberOf(commonNameIn(certificate.subject));
   const entry = parseRosterUri(certificate.subjectAltName ?? '');
   if (named === undefined || entry === undefined) return undefined;
@@ -65,6 +60,15 @@ export function parseMemberCertificate(certPem: string, authority: X509Certifica
     validFromMs: Date.parse(certificate.validFrom),
     expiresMs: Date.parse(certificate.validTo),
   };
+}
+
+/**
+ * Returns whether `authority` has issued `certificate`. Call this function before anything else examines a peer's
+ * certificate. `checkIssued` processes the extensions, which takes quadratic time for crafted CRL distribution
+ * points, so the signature comes first.
+ */
+export function isIssuedBy(authority: X509Certificate, certificate: X509Certificate): boolean {
+  return certificate.verify(authority.publicKey) && certificate.checkIssued(authority);
 }
 
 function parseRosterUri(names: string): Pick<ClusterNode, 'name' | 'address' | 'port'> | undefined {

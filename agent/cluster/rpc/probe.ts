@@ -5,6 +5,7 @@ import { connect, type SecureContext, type TLSSocket } from 'node:tls';
 import { TLS_PARAMETERS } from './tls-parameters';
 import { classifyConnectionError, type ConnectionFailure } from '../../../proto/connection-failure';
 import { commonNameIn, isSameHolder, memberOf, type NamedMember } from './member-names';
+import { isIssuedBy } from './member-certificate';
 
 /** Long enough for two retransmissions of a lost SYN, which Linux sends after 1 s and 3 s. */
 export const PROBE_TIMEOUT_MS = 4000;
@@ -68,10 +69,5 @@ export function isCertificateOf(
   authority: X509Certificate,
 ): boolean {
   const subject = memberOf(commonNameIn(certificate.subject));
-  return (
-    certificate.checkIssued(authority) &&
-    certificate.verify(authority.publicKey) &&
-    subject !== undefined &&
-    isSameHolder(subject, member)
-  );
+  return isIssuedBy(authority, certificate) && subject !== undefined && isSameHolder(subject, member);
 }
