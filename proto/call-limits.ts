@@ -24,7 +24,7 @@ export interface CallLimits {
   readonly isOpenEnded?: true;
   /** Set for a stream whose queued replies count against another quota than the caller's budget. */
   readonly hasOwnQuota?: true;
-  /** Set for a call that reads many processes. A restricted caller's calls of such a method take turns. */
+  /** Set for a call with costly asynchronous work. A restricted caller's calls of such a method take turns. */
   readonly isScan?: true;
 }
 
@@ -66,7 +66,7 @@ type LimitsOf<Handlers> = {
 const PEER: LimitsOf<PeerHandlers> = {
   Gossip: openEnded(PER_NODE),
   Roster: limits(PER_NODE),
-  Renew: limits(SMALL),
+  Renew: { ...limits(SMALL), isScan: true },
   TakeAuthority: limits(MEDIUM, SMALL),
   ListProcesses: { ...limits(MEDIUM, LARGE), isScan: true },
   Placements: limits(SMALL, MEDIUM),
@@ -103,7 +103,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   CheckSourcePages: limits(SMALL),
   Terminate: limits(SMALL),
   Control: limits(PID_LOOKUPS, LARGE),
-  ResolveThreads: limits(PID_LOOKUPS, MEDIUM),
+  ResolveThreads: { ...limits(PID_LOOKUPS, MEDIUM), isScan: true },
   CheckActor: limits(SMALL),
   AwaitExit: openEnded(SMALL),
   ChangeAttributes: limits(SMALL),

@@ -137,6 +137,31 @@ test.each([
   expect(Math.floor(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0))).toBe(chargedMs);
 });
 
+test('starts no burst of handlers whose requests have passed the budget in advance', async () => {
+  const sender = { id: 41, isUntrusted: true } as const;
+  const budget = budgetOf(sender);
+  const overdraftsMs: number[] = [];
+  const url = await serve(sender, () => {
+    overdraftsMs.push(budget.delayMs());
+    while (budget.delayMs() === 0) budget.charge(10);
+    budget.charge(100); // takes 400 ms to recover
+    return Promise.resolve({});
+  });
+  const admit = jest.spyOn(budget, 'admit');
+  const session = connect(url).on('error', () => undefined);
+  const headers = { ':method': 'POST', ':path': '/krg.Peer/Locate', 'content-type': 'application/grpc' };
+  const streams = Array.from({ length: 10 }, () => session.request(headers).resume());
+  for (const stream of streams) stream.write(Buffer.alloc(5));
+  await eventually(
+    () => Promise.resolve(admit.mock.calls.length),
+    (count) => count >= streams.length,
+  );
+  await Promise.all(streams.map((stream) => once(stream.end(), 'end')));
+  session.destroy();
+  expect(overdraftsMs).toHaveLength(streams.length);
+  expect(Math.max(...overdraftsMs)).toBeLessThan(2500);
+}, 60_000);
+
 test('limits the handlers that still run for canceled calls, until the handlers respond', async () => {
   const sender = { id: 14, isUntrusted: true } as const;
   let [onStarted, respond] = [(): void => undefined, (): void => undefined];

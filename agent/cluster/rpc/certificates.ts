@@ -7,7 +7,7 @@ import { createPublicKey, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
 import type { ClusterSize } from '../../../proto/pid';
-import { hasP256Key } from './key-check';
+import { hasP256Key, isP256Key } from './key-check';
 import { commonNameOf, clusterSizeLabel, type MemberKind } from './member-names';
 
 /** A certificate and its private key, both PEM; the key is PKCS#8 and must be stored with mode 0600. */
@@ -133,8 +133,9 @@ export async function parseSigningRequest(
     return undefined;
   try {
     const request = new x509.Pkcs10CertificateRequest(requestPem);
-    if (!(await request.verify(webcrypto))) return undefined;
+    // The library lets an element overrun its parent, and so can find another key than `hasP256Key` did.
     const spki = Buffer.from(request.publicKey.rawData);
+    if (!isP256Key(spki) || !(await request.verify(webcrypto))) return undefined;
     return { key: await webcrypto.subtle.importKey('spki', spki, KEY_ALGORITHM, true, ['verify']), spki };
   } catch {
     return undefined; // unauthenticated peers can send arbitrary input

@@ -198,7 +198,7 @@ interface GatedCall {
 // The metadata is the only object of a call that both an interceptor and the handler see.
 const gatedCalls = new WeakMap<Metadata, GatedCall>();
 
-function gatedCallOf({ metadata }: HandlerCall): GatedCall {
+function gatedCallOf({ metadata }: Pick<HandlerCall, 'metadata'>): GatedCall {
   const gated = gatedCalls.get(metadata);
   if (gated === undefined) throw new Error('the call has not passed the gate');
   return gated;
@@ -219,6 +219,7 @@ export function createGatedServer(
     server,
     bindings.map(({ service, handlers }) => ({
       service: withoutDecoders(service),
+      admit: admitWithinBudget,
       handlers: Object.fromEntries(
         Object.entries(handlers).map(([name, handle]) => [
           name,
@@ -229,6 +230,17 @@ export function createGatedServer(
   );
   return server;
 }
+
+// A handler starts when its caller ends the request, so a caller could have all of its requests decoded first, and
+// then start all handlers together.
+const admitWithinBudget: NonNullable<ServiceBinding['admit']> = (call, start) => {
+  const { sender } = gatedCallOf(call);
+  const budget = budgetOf(sender);
+  if (!isRestricted(sender) || budget.delayMs() === 0) return start();
+  const work = (): void => queueMicrotask(start); // unmeasured, because `withCharges` charges the handler
+  if (budget.admit(0, work)) call.on('cancelled', () => budget.withdraw(work));
+  else start(OVER_BUDGET);
+};
 
 function withTurns(method: ServiceDefinition[string] | undefined, handle: Handler): Handler {
   if (method === undefined || schemaOf(method.path).isScan !== true) return handle;

@@ -5,6 +5,7 @@ import {
   status,
   type handleUnaryCall,
   type sendUnaryData,
+  type Metadata,
   type Server,
   type ServerUnaryCall,
   type ServiceDefinition,
@@ -26,6 +27,8 @@ export type MethodsOf<Handlers> = {
 export interface ServiceBinding {
   readonly service: ServiceDefinition;
   readonly handlers: UntypedServiceImplementation;
+  /** Can hold back a call whose turn in the fair queue has come, by calling `start` later. */
+  readonly admit?: (call: Call, start: (error?: CallError) => void) => void;
 }
 
 /** A gRPC error status, which can fail both unary and streaming calls. */
@@ -34,7 +37,12 @@ export interface CallError {
   readonly details: string;
 }
 
-type Call = EventEmitter & { readonly cancelled: boolean; readonly request: object; getPeer(): string };
+type Call = EventEmitter & {
+  readonly cancelled: boolean;
+  readonly metadata: Metadata;
+  readonly request: object;
+  getPeer(): string;
+};
 type Handler = (call: Call, respond?: (error: CallError) => void) => void;
 type RequestCheck = (request: object) => CallError | undefined;
 
@@ -62,13 +70,13 @@ export function addServices(server: Server, bindings: readonly ServiceBinding[],
 
 /** Wraps a service's handlers with the fair queuing and error isolation that `addServices` describes. */
 export function guardHandlers(
-  { service, handlers }: ServiceBinding,
+  { service, handlers, admit = (_call, start) => start() }: ServiceBinding,
   caller?: string,
 ): UntypedServiceImplementation {
   return Object.fromEntries(
     Object.entries(handlers).map(([name, handler]) => {
       const handle = catchEventErrors(handler as Handler);
-      return [name, service[name]?.requestStream === true ? handle : withFairQueue(handle, caller)];
+      return [name, service[name]?.requestStream === true ? handle : withFairQueue(handle, caller, admit)];
     }),
   );
 }
@@ -80,7 +88,11 @@ export function afterQueuedResponse(call: Pick<Call, 'getPeer'>, work: () => voi
   enqueueFairly(addressOf(call), work);
 }
 
-function withFairQueue(handle: Handler, caller: string | undefined): Handler {
+function withFairQueue(
+  handle: Handler,
+  caller: string | undefined,
+  admit: NonNullable<ServiceBinding['admit']>,
+): Handler {
   return (call, respond) => {
     const callerKey = caller ?? addressOf(call);
     // Responses go through the queue too, because many responses can become ready together and `respond`
@@ -89,16 +101,17 @@ function withFairQueue(handle: Handler, caller: string | undefined): Handler {
       respond &&
       ((...reply: Parameters<typeof respond>): void =>
         void enqueueFairly(callerKey, () => respond(...reply)));
-    const dequeue = enqueueFairly(callerKey, () => {
+    const start = (denial?: CallError): void => {
       try {
         call.off('cancelled', dequeue);
         if (call.cancelled) return;
-        const error = checkByRequest.get(call.request)?.(call.request);
+        const error = denial ?? checkByRequest.get(call.request)?.(call.request);
         (error === undefined ? handle : (refuseCall(error) as Handler))(call, queuedRespond);
       } catch (error) {
         queuedRespond?.(toInternalError(error));
       }
-    });
+    };
+    const dequeue = enqueueFairly(callerKey, () => admit(call, start));
     // A canceled call no longer counts against any limit, so the queue must not keep the call in memory.
     call.on('cancelled', dequeue);
   };

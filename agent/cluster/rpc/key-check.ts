@@ -23,7 +23,12 @@ export function hasP256Key(pem: string, label: keyof typeof FIELDS_BEFORE_KEY): 
     (offset, tag) => readElement(der, offset, tag).end,
     readElement(der, signedPart, SEQUENCE).start,
   );
-  return der.subarray(keyOffset, keyOffset + P256_PREFIX.length).equals(P256_PREFIX);
+  return isP256Key(der.subarray(keyOffset));
+}
+
+/** Returns whether the bytes start with the SubjectPublicKeyInfo of a P-256 key. */
+export function isP256Key(spki: Buffer): boolean {
+  return spki.subarray(0, P256_PREFIX.length).equals(P256_PREFIX);
 }
 
 // Returns the offsets of the contents of the DER element at `offset`. Both offsets are the end of the input if

@@ -1,7 +1,6 @@
 // Serves a node's migration calls to itself without gRPC. The home node is usually also the source or the
 // target, and a call through TLS and HTTP/2 costs the agent about 2 ms, partly while the tree is frozen. The
 // messages still pass the same encoding, validation and authorization as those of any other node.
-import { AsyncResource } from 'node:async_hooks';
 import { status, type ServiceError } from '@grpc/grpc-js';
 import { packageDefinition, type PeerHandlers } from '../../../proto';
 import { decodeMessage } from './gate';
@@ -59,9 +58,7 @@ export function createOwnCalls(
       method,
       (request, { deadline }, done) => {
         const respond = withDeadline(deadline, done);
-        // If another node pays for the caller's work, that node also pays for this call.
-        const caller = new AsyncResource(QUEUE_KEY);
-        enqueueFairly(QUEUE_KEY, () => caller.runInAsyncScope(() => serve(method, request, respond)));
+        enqueueFairly(QUEUE_KEY, () => serve(method, request, respond));
       },
     ]),
   );

@@ -1,9 +1,10 @@
 // Tests that only P-256 keys from a peer reach the libraries that parse certificates and signing requests.
-import { generateKeyPairSync, X509Certificate } from 'node:crypto';
+import { generateKeyPairSync, webcrypto, X509Certificate } from 'node:crypto';
 import {
   createAuthority,
   createSigningRequest,
   issueNodeCertificate,
+  parseSigningRequest,
 } from '../../../../../agent/cluster/rpc/certificates';
 import { hasP256Key } from '../../../../../agent/cluster/rpc/key-check';
 import { parseMemberCertificate } from '../../../../../agent/cluster/rpc/member-certificate';
@@ -46,11 +47,11 @@ test("accepts krg's own certificates and signing requests", async () => {
 test('a roster entry with explicit curve parameters is dropped without being parsed', () => {
   const hostile = withExplicitCurve(certPem);
   expect(new X509Certificate(hostile).subject).toBe(new X509Certificate(certPem).subject);
-  const checkIssued = jest.spyOn(X509Certificate.prototype, 'checkIssued');
+  const verify = jest.spyOn(X509Certificate.prototype, 'verify');
   expect(parseMemberCertificate(hostile, new X509Certificate(authorityPem))).toBeUndefined();
-  expect(checkIssued).not.toHaveBeenCalled();
+  expect(verify).not.toHaveBeenCalled();
   expect(parseMemberCertificate(certPem, new X509Certificate(authorityPem))).toBeDefined();
-  expect(checkIssued).toHaveBeenCalled();
+  expect(verify).toHaveBeenCalled();
 });
 
 test('rejects further PEM blocks, and input that ends before the key', () => {
@@ -58,4 +59,21 @@ test('rejects further PEM blocks, and input that ends before the key', () => {
   const { raw } = new X509Certificate(certPem);
   for (let length = 0; length < 100; length++)
     expect(hasP256Key(toPem(raw.subarray(0, length)), 'CERTIFICATE')).toBe(false);
+});
+
+test('imports no key that a signing request hides behind a P-256 key', async () => {
+  const sequence = (hex: string): string => `3082${(hex.length / 2).toString(16).padStart(4, '0')}${hex}`;
+  const [decoy, hidden] = ['P-256', 'P-384'].map((namedCurve) =>
+    generateKeyPairSync('ec', { namedCurve })
+      .publicKey.export({ type: 'spki', format: 'der' })
+      .toString('hex'),
+  );
+  const subject = '300931623060060101045b'; // its last element overruns the subject, and swallows the decoy
+  const signature = '300506032b65700309003006020101020101';
+  const der = Buffer.from(sequence(sequence(`020100${subject}${decoy}${hidden}a000`) + signature), 'hex');
+  const pem = toPem(der).replaceAll('CERTIFICATE', 'CERTIFICATE REQUEST');
+  expect(hasP256Key(pem, 'CERTIFICATE REQUEST')).toBe(true);
+  const importKey = jest.spyOn(webcrypto.subtle, 'importKey');
+  expect(await parseSigningRequest(pem)).toBeUndefined();
+  expect(importKey).not.toHaveBeenCalled();
 });
