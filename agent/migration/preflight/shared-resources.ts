@@ -285,11 +285,11 @@ export async function mappedFileLockerReason(
 ): Promise<Refusal | undefined> {
   if (mapped.length === 0) return undefined;
   const locks = await readPosixLockedFiles();
-  const isInTree = (pid: number): boolean => processes.some(({ outerPid }) => outerPid === pid);
-  const treeFiles = new Set(locks.filter(({ pid }) => isInTree(pid)).map(({ file }) => file));
+  const treePids = new Set(processes.map(({ outerPid }) => outerPid));
+  const mappedByInode = new Map(mapped.map((item) => [`#${item.inode}`, item])); // see proto/number-set.ts
+  const treeFiles = new Set(locks.filter(({ pid }) => treePids.has(pid)).map(({ file }) => file));
   for (const { pid, file, inode } of locks) {
-    const map =
-      treeFiles.has(file) && !isInTree(pid) ? mapped.find((item) => item.inode === inode) : undefined;
+    const map = treeFiles.has(file) && !treePids.has(pid) ? mappedByInode.get(`#${inode}`) : undefined;
     if (map !== undefined) return refusal('shared-mapped-file', { path: map.path, other: pid });
   }
   return undefined;

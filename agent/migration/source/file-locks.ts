@@ -450,30 +450,48 @@ async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise
       .map((file) => ({ ...file, pid: process.pid, ...anyUserRef(process) })),
   );
   const numbers = await agent.files.lockNumbers(openFiles);
-  const treeLocks = locks.flatMap((lock) => {
-    const holder = openFiles.find((_, index) => numbers[index] === String(lock.ownerId));
-    if (holder !== undefined) return [{ ...lock, pid: holder.pid, fd: holder.fd }];
-    const treeLocks = openFiles.find(
-      (file) => file.pid === lock.pid && file.inode === lock.inode && accessModeAllowsLock(file, lock),
-    );
-    // A flock that matches none of the tree's open file descriptions belongs to another program.
-    return treeLocks === undefined || lock.kind === 'FLOCK'
-      ? []
-      : [{ ...lock, kind: 'POSIX', fd: treeLocks.fd }];
-  });
-  const sandboxLocks = locks.flatMap((lock) => {
-    const matchingLocks = treeLocks.filter(({ inode }) => lock.pid === 0 && inode === lock.inode);
-    return [...new Set(matchingLocks.map(({ pid }) => pid))].map((pid) => ({ ...lock, pid }));
-  });
-  const sharer = locks.find(
-    (lock) =>
-      sandboxLocks.some(({ inode }) => inode === lock.inode) &&
-      lock.pid !== 0 &&
-      !processes.some(({ pid }) => pid === lock.pid),
-  );
+  const treeLocks = matchLockHolders(locks, openFiles, numbers);
+  const pidsByInode = new Map<number, Set<number>>();
+  for (const { inode, pid } of treeLocks)
+    pidsByInode.set(inode, (pidsByInode.get(inode) ?? new Set<number>()).add(pid));
+  const sandboxLocks = locks
+    .filter(({ pid }) => pid === 0)
+    .flatMap((lock) => Array.from(pidsByInode.get(lock.inode) ?? [], (pid) => ({ ...lock, pid })));
+  const sandboxInodes = new Set(sandboxLocks.map(({ inode }) => inode));
+  const treePids = new Set(processes.map(({ pid }) => pid));
+  const sharer = locks.find(({ inode, pid }) => sandboxInodes.has(inode) && pid !== 0 && !treePids.has(pid));
   return { treeLocks, sandboxLocks, sharer };
 }
 
-function accessModeAllowsLock({ flags }: Pick<ProcFd, 'flags'>, { write }: FileLock__Output): boolean {
+// Returns the locks that belong to the open files, each with its first holder. `owners` has the lock owner ID of
+// each file. A user can have thousands of both, so the files are indexed.
+function matchLockHolders(
+  locks: readonly FileLock__Output[],
+  openFiles: readonly (ProcFd & { readonly pid: number })[],
+  owners: readonly (string | undefined)[],
+): FileLock__Output[] {
+  const byOwner = new Map(openFiles.map((file, index) => [`#${owners[index]}`, file] as const).reverse());
+  const byAccess = new Map(
+    openFiles
+      .flatMap((file) =>
+        [false, true]
+          .filter((write) => accessModeAllowsLock(file, { write }))
+          .map((write) => [`${file.pid} ${file.inode} ${write}`, file] as const),
+      )
+      .reverse(),
+  );
+  return locks.flatMap((lock) => {
+    const holder = byOwner.get(`#${lock.ownerId}`);
+    if (holder !== undefined) return [{ ...lock, pid: holder.pid, fd: holder.fd }];
+    const file = byAccess.get(`${lock.pid} ${lock.inode} ${lock.write}`);
+    // A flock that matches none of the tree's open file descriptions belongs to another program.
+    return file === undefined || lock.kind === 'FLOCK' ? [] : [{ ...lock, kind: 'POSIX', fd: file.fd }];
+  });
+}
+
+function accessModeAllowsLock(
+  { flags }: Pick<ProcFd, 'flags'>,
+  { write }: Pick<FileLock__Output, 'write'>,
+): boolean {
   return (flags & O_ACCMODE) !== (write ? O_RDONLY : O_WRONLY);
 }
