@@ -47,22 +47,23 @@ test.each([
   expect(bytes).toBeLessThan(4 << 20);
 });
 
-test('charges a remote exec for the number of its strings', async () => {
-  const claims = encodeControl(
-    'LaunchClaims',
-    launchClaims({ program: programState({ args: Array<string>(400_000).fill('') }) }),
-  );
+test.each([
+  ['the number of its strings', Array<string>(400_000).fill('')],
+  ['strings that take two bytes per character', Array<string>(40).fill(`${'a'.repeat(100_000)}\u20ac`)],
+])('charges a remote exec for %s', async (_title, args) => {
+  const claims = encodeControl('LaunchClaims', launchClaims({ program: programState({ args }) }));
   const client = {
     readFrame: () => ({
       type: FRAME.runProgram,
       payload: encodeControl('ProgramSize', { bytes: claims.length }),
     }),
     readBytes: () => claims,
-    onceClosed: () => undefined,
   };
-  const quota = new LaunchQuota();
-  quota.reserve(1000, 24 << 20, client); // leaves 8 MiB, ten times the size of the message
-  expect(await receiveProgram(client as never, process.pid, { uid: 1000 } as never, quota)).toMatchObject({
+  const result = await new LaunchQuota().during(1000, (reserve) => {
+    reserve(24 << 20); // leaves 8 MiB, at least twice the size of the message
+    return receiveProgram(client as never, process.pid, { uid: 1000 } as never, reserve);
+  });
+  expect(result).toMatchObject({
     error: { code: 'launch-quota-exceeded' },
   });
 });

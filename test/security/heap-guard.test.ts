@@ -85,3 +85,13 @@ test.each(['request', 'response'])(
   },
   120_000,
 );
+
+test('refuses further preflights while stalled dumps keep large results', async () => {
+  const script = `const load = (name) => require('./dist/agent/migration/preflight/' + name);
+    load('tree-facts').gatherLocalFacts = async () => ({ maps: Array(500_000).fill(0) });
+    const kept = [];
+    (async () => {
+      for (;;) kept.push(await load('large-trees').gatherTreeFacts({ uid: 1000 }));
+    })().catch(({ refusal }) => console.log(JSON.stringify({ code: refusal.code, hasKeptSome: kept.length > 5 })));`;
+  expect(await runWithSmallHeap(script, '')).toEqual({ code: 'tree-too-large', hasKeptSome: true });
+});

@@ -38,6 +38,11 @@ export function mayQueueGrow(queuedBytes: number): boolean {
   return queuedBytes <= SHORT_QUEUE_BYTES || isUsageWithin(FIRST_THRESHOLD);
 }
 
+/** Returns whether the agent must drop a local user's data instead of keeping the data for a long operation. */
+export function isMemoryScarce(): boolean {
+  return !isUsageWithin(SECOND_THRESHOLD);
+}
+
 function isUsageWithin(threshold: number): boolean {
   if (usedFraction() <= threshold) return true;
   if (performance.now() - collectedAtMs < MIN_COLLECTION_INTERVAL_MS) return false;

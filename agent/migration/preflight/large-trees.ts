@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { deserialize } from 'node:v8';
 import type { CapabilityRecord } from '../../../proto/capability-cgroup';
 import { refusal, RefusalError } from '../../../proto/errors';
+import { isMemoryScarce } from '../../cluster/rpc/heap-guard';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { TooLargeForMainThread } from '../../platform/daemon/worker-jobs';
 import { WorkerPool } from '../../platform/daemon/worker-pool';
@@ -68,7 +69,7 @@ export function gatherFactsHere(
  * Runs the preflight without blocking the main thread for long. Each user has one worker at a time.
  *
  * @param onLarge called before the wait for a worker
- * @throws {RefusalError} if the worker exceeds its time or memory
+ * @throws {RefusalError} if the worker exceeds its time or memory, or if the agent is short of memory
  */
 export async function gatherTreeFacts(
   root: NodeProcess,
@@ -76,7 +77,11 @@ export async function gatherTreeFacts(
   channelKeys: ReadonlySet<string> | undefined,
   onLarge?: () => void,
 ): Promise<TreeFacts> {
-  return refuseIfStalled(root, await gatherFactsAnywhere(root, context, channelKeys, onLarge));
+  const facts = await gatherFactsAnywhere(root, context, channelKeys, onLarge);
+  // A dump keeps the facts, which can take megabytes, and a user can stall many dumps.
+  if (isMemoryScarce())
+    throw new RefusalError(refusal('tree-too-large', { limit: "the agent's free memory" }));
+  return refuseIfStalled(root, facts);
 }
 
 /**

@@ -1,22 +1,32 @@
 // A per-user limit on the agent memory that pending remote exec requests occupy. Each request holds a
 // program's arguments and environment.
-import type { RunClient } from './run-client';
 
-// Four requests of the maximum size, or hundreds with an ordinary environment.
+// One request of the maximum size, or hundreds with an ordinary environment.
 const MAX_BYTES_PER_USER = 32 << 20;
+
+/** Charges bytes to a launch. Returns false, and charges nothing, if the user would exceed the limit. */
+export type Reserve = (bytes: number) => boolean;
 
 export class LaunchQuota {
   private readonly reservedBytes = new Map<number, number>(); // by UID
 
   /**
-   * Charges `bytes` to the user until the krgrun connection closes. Returns false, and charges nothing, if
-   * the user would exceed the limit.
+   * Runs `launch`, and releases its reservations when it settles. A launch can outlive its connection by
+   * minutes, for example while the user keeps the file server stopped.
    */
-  reserve(uid: number, bytes: number, client: Pick<RunClient, 'onceClosed'>): boolean {
-    const reserved = this.reservedBytes.get(uid) ?? 0;
-    if (reserved + bytes > MAX_BYTES_PER_USER) return false;
-    this.reservedBytes.set(uid, reserved + bytes);
-    client.onceClosed(() => this.reservedBytes.set(uid, (this.reservedBytes.get(uid) ?? 0) - bytes));
-    return true;
+  async during<Value>(uid: number, launch: (reserve: Reserve) => Promise<Value>): Promise<Value> {
+    let ownBytes = 0;
+    const reserve: Reserve = (bytes) => {
+      const total = (this.reservedBytes.get(uid) ?? 0) + bytes;
+      if (total > MAX_BYTES_PER_USER) return false;
+      this.reservedBytes.set(uid, total);
+      ownBytes += bytes;
+      return true;
+    };
+    try {
+      return await launch(reserve);
+    } finally {
+      reserve(-ownBytes);
+    }
   }
 }

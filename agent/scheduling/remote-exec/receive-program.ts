@@ -7,11 +7,13 @@ import { decodeControl } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
-import type { LaunchQuota } from './launch-quota';
+import { hasMemoryFor } from '../../cluster/rpc/heap-guard';
+import { estimateHeapBytes } from '../../cluster/rpc/heap-shares';
+import type { Reserve } from './launch-quota';
 import type { RunClient } from './run-client';
 
 const RECEIVE_TIMEOUT_MS = 10_000; // generous: krgrun sends the data immediately
-const STRING_OVERHEAD_BYTES = 48; // on the heap: a string's header, and its slots in two arrays
+const LAUNCH_OVERHEAD_BYTES = 32 << 10; // also limits the number of launches with tiny descriptions
 
 /**
  * Reads and verifies the program description. Returns a refusal if the description is missing or invalid, the
@@ -23,19 +25,17 @@ export async function receiveProgram(
   client: RunClient,
   outerPid: number,
   caller: Caller,
-  quota: LaunchQuota,
+  reserve: Reserve,
 ): Promise<Result<ProgramSpec>> {
   const frame = await client.readFrame(RECEIVE_TIMEOUT_MS, true);
   const bytes = frame?.type === FRAME.runProgram ? decodeControl('ProgramSize', frame.payload).bytes : 0;
-  if (!quota.reserve(caller.uid, bytes, client)) return refuse('launch-quota-exceeded', { uid: caller.uid });
+  if (!hasMemoryFor(bytes, false) || !reserve(bytes + LAUNCH_OVERHEAD_BYTES))
+    return refuse('launch-quota-exceeded', { uid: caller.uid });
   const text = await client.readBytes(bytes, RECEIVE_TIMEOUT_MS);
   const kernel = readProcessSnapshot(outerPid);
   const claims = text === undefined ? undefined : decodeClaims(text);
   if (claims === undefined || kernel === undefined) return refuse('launch-description-invalid');
-  const { args, environment, directories } = claims.program;
-  const overheadBytes = STRING_OVERHEAD_BYTES * (args.length + environment.length + directories.length);
-  if (!quota.reserve(caller.uid, overheadBytes, client))
-    return refuse('launch-quota-exceeded', { uid: caller.uid });
+  if (!reserve(estimateHeapBytes(claims))) return refuse('launch-quota-exceeded', { uid: caller.uid });
   const verified = withKernelCredentials(claims, kernel, caller);
   return verified.ok ? ok(summarizeProgram(verified.value)) : verified;
 }

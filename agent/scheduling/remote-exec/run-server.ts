@@ -27,7 +27,7 @@ import type { CallerCheck } from '../../migration/trees/caller-check';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import { resolveExecutables } from './executable';
 import type { ProgramSpec } from './program';
-import { LaunchQuota } from './launch-quota';
+import { LaunchQuota, type Reserve } from './launch-quota';
 import { receiveProgram } from './receive-program';
 import { findLeastLoadedNode } from '../balancing/balancer';
 import { applyUntrustedRestrictions, untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
@@ -122,7 +122,7 @@ export interface Restarter {
 }
 
 export class RunServer {
-  private readonly procMemory = new LaunchQuota();
+  private readonly launchQuota = new LaunchQuota();
 
   constructor(
     private readonly agent: Dependencies,
@@ -413,7 +413,9 @@ export class RunServer {
     sets: NodeSets,
     placement: Placement,
   ): Promise<void> {
-    const failure = await this.tryLaunch(client, runRequest, process, placement);
+    const failure = await this.launchQuota.during(runRequest.caller.uid, (reserve) =>
+      this.tryLaunch(client, runRequest, process, placement, reserve),
+    );
     if (failure === undefined) return;
     const shouldWait = placement.isFromQueue === true && failure.refusal.code === 'home-leaving-cluster';
     // Only remote exec allocates GPUs.
@@ -639,12 +641,13 @@ export class RunServer {
     runRequest: CallerRunRequest,
     process: NodeProcess,
     { node, reason, limitRunnable }: Placement,
+    reserve: Reserve,
   ): Promise<LaunchFailure | undefined> {
     const facts = await gatherLaunchFacts(this.agent, process, runRequest).catch(catchRefusal);
     if (!facts.ok) return needsMigrationFailure(facts.error);
     if (!(await client.send(encodeFrame(FRAME.runDescribe))))
       return { needsMigration: false, refusal: refuse('launch-canceled', { pid: process.pid }).error };
-    const program = await receiveProgram(client, process.outerPid, runRequest.caller, this.procMemory);
+    const program = await receiveProgram(client, process.outerPid, runRequest.caller, reserve);
     if (!program.ok) return needsMigrationFailure(program.error);
     if (!hasCheckedGroups(facts.value, program.value))
       return needsMigrationFailure(refuse('mixed-credentials').error);

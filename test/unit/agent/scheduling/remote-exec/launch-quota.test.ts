@@ -2,15 +2,19 @@
 // on another node.
 import { LaunchQuota } from '../../../../../agent/scheduling/remote-exec/launch-quota';
 
-test('shares one quota among all krgrun clients of a user, and frees it when they disconnect', () => {
+test("shares one quota among a user's launches, and frees a launch's share only when the launch ends", async () => {
   const quota = new LaunchQuota();
-  const releases: (() => void)[] = [];
-  const client = { onceClosed: (callback: () => void) => void releases.push(callback) };
-  const maxBytes = 8 << 20;
-  const reserveUntilFull = (uid: number): number => {
-    for (let count = 0; ; count++) if (!quota.reserve(uid, maxBytes, client)) return count;
-  };
-  expect([reserveUntilFull(1000), reserveUntilFull(1001)]).toEqual([4, 4]);
-  releases.splice(0, 2).forEach((release) => release());
-  expect([reserveUntilFull(1000), reserveUntilFull(1001)]).toEqual([2, 0]);
+  const fits = (uid: number): Promise<boolean> =>
+    quota.during(uid, (reserve) => Promise.resolve(reserve(20 << 20)));
+  const failing = quota.during(1000, async (reserve) => {
+    expect([reserve(10 << 20), reserve(10 << 20), await fits(1000), await fits(1001)]).toEqual([
+      true,
+      true,
+      false,
+      true,
+    ]);
+    throw new Error('the launch has failed');
+  });
+  await expect(failing).rejects.toThrow('the launch has failed');
+  expect(await fits(1000)).toBe(true);
 });
