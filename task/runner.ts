@@ -40,9 +40,11 @@ export interface RunnerOptions extends Pick<SpawnOptions, 'env' | 'detached'> {
 }
 
 type RunnerEvents = { [Type in keyof FromRunner]: [FromRunner[Type]] } & {
-  /** The process has exited, and all its messages have been emitted. Always emitted exactly once. */
+  /** The process has exited, and all its messages have been emitted. Emitted once, except after `discard`. */
   exit: [code: number | null, signal: NodeJS.Signals | null];
 };
+
+const ignoreError = (): void => undefined;
 
 /** A handle on one runner process. Emits the FromRunner messages (messages.ts) as events, and `exit`. */
 export class TaskRunner extends EventEmitter<RunnerEvents> {
@@ -81,11 +83,23 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     this.channel.on('data', (chunk) =>
       handle(() => this.parseMessages(chunk).forEach((message) => this.emitMessage(message))),
     );
-    this.channel.on('error', () => undefined); // the process has died, which `exit` reports
-    this.process.on('error', (error) =>
-      this.emit('failed', { message: error.message, stack: error.stack ?? '', began: false }),
-    );
-    this.process.on('close', (code, signal) => this.emit('exit', code, signal));
+    this.channel.on('error', ignoreError); // the process has died, which `exit` reports
+    this.process.on('error', this.reportError).on('close', this.reportExit);
+  }
+
+  private readonly reportError = ({ message, stack = '' }: Error): boolean =>
+    this.emit('failed', { message, stack, began: false });
+  private readonly reportExit = (...status: RunnerEvents['exit']): boolean => this.emit('exit', ...status);
+
+  /**
+   * Kills the runner, closes its streams, and emits no further event. Afterwards nothing refers to this object and
+   * its buffers, even if the runner outlives SIGKILL or a child of the runner holds the streams.
+   */
+  discard(): void {
+    this.process.off('error', this.reportError).off('close', this.reportExit).on('error', ignoreError);
+    // Just after a failed spawn, Node.js would signal an unset PID, such as 0: the caller's own group.
+    if (this.pid !== undefined) this.process.kill('SIGKILL');
+    for (const stream of this.process.stdio) stream?.removeAllListeners('data').destroy();
   }
 
   get pid(): number | undefined {

@@ -128,6 +128,16 @@ test('replaces the session keyring of a remote exec before the change of user', 
   expect(stdout).toMatch(/^keyring;0;0;\w+;_ses/);
 });
 
+test("stops reading an ended task's streams, which a child of the task could fill without a quota", async () => {
+  const child = "trap '' PIPE; touch started; while echo; do sleep 0.1; done; touch closed";
+  const task = `import { execSync } from 'node:child_process';
+    export default { init: () => 0, run: () => execSync("${child}", { stdio: 'inherit' }) };`;
+  const script = `cd $(mktemp -d); cat >task.mjs; krgrun --node n1 --task task.mjs >/dev/null &
+    await() { timeout 30 sh -c "until [ -e $1 ]; do sleep 0.1; done" && echo $1; }
+    await started; kill -9 $!; await closed`;
+  expect((await asUser(lab, 'n1', script, { stdin: task })).stdout).toBe('started\nclosed\n');
+}, 90_000);
+
 test('keeps the agent running despite invalid launch requests and hostile tasks', async () => {
   const pid = await agentPid();
   const start = { node: 'n1' };

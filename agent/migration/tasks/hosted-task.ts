@@ -279,7 +279,6 @@ export class HostedTask {
   close(): void {
     this.isClosed = true;
     this.chunks.close();
-    // Just after a failed spawn, Node.js would signal an unset PID, such as 0: the agent's own group.
-    if (this.runner?.process.pid !== undefined) this.runner.process.kill('SIGKILL');
+    this.runner?.discard();
   }
 }
