@@ -18,6 +18,7 @@ import type { ChannelPlan } from '../platform/native/channel';
 import { writeChecksums } from '../platform/criu/checksums';
 import { compressMemory, removeOldCopies } from '../platform/criu/compressed-memory';
 import { makeRootOwnedDirectory, resolveRootOwnedDirectory } from './root-owned-directory';
+import { removeTree } from '../platform/daemon/private-directory';
 
 /** The name of a checkpoint's `Manifest`. */
 export const MANIFEST_FILE = 'checkpoint.json';
@@ -100,7 +101,7 @@ export async function allocateCheckpointPaths(base: string, pid: number): Promis
   if (!created.ok) return created;
   const parent = created.value;
   for (const name of await readdir(parent))
-    if (UNFINISHED_PATTERN.test(name)) await remove(join(parent, name));
+    if (UNFINISHED_PATTERN.test(name)) await removeTree(join(parent, name));
   await removeOldCopies(parent);
   const version = 1 + Math.max(0, ...(await listVersions(parent)));
   return ok({
@@ -170,13 +171,8 @@ export async function commitCheckpoint({ complete, directory }: CheckpointPaths)
 /** Removes the files of an unfinished checkpoint, and the PID's directory if that is empty. */
 export async function removeUnfinished({ images, complete, directory }: CheckpointPaths): Promise<void> {
   for (const path of [images, complete, fileCopiesPath({ complete }), backupsPath({ complete })])
-    await remove(path);
+    await removeTree(path);
   await rmdir(dirname(directory)).catch(() => undefined); // fails if the PID has checkpoints
-}
-
-// Recursive removal by path is safe here, because only root can modify the parent directory.
-function remove(path: string): Promise<void> {
-  return rm(path, { recursive: true, force: true });
 }
 
 // Asynchronous, because flushing a large checkpoint takes seconds.
@@ -255,9 +251,9 @@ export async function findUserCheckpoints(
  */
 export async function deleteCheckpoint(directory: string): Promise<void> {
   const unfinished = join(dirname(directory), `.${basename(directory)}`);
-  await remove(unfinished); // left by a deletion that a power loss interrupted
+  await removeTree(unfinished); // left by a deletion that a power loss interrupted
   await rename(directory, unfinished);
-  await remove(unfinished);
+  await removeTree(unfinished);
   await removeOldCopies(dirname(directory));
   await rmdir(dirname(directory)).catch(() => undefined); // fails if other checkpoints remain
 }

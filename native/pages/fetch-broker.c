@@ -70,12 +70,26 @@ static bool is_criu_image_name(const char *name) {
                : strcmp(name, "stats-dump") == 0 || strncmp(name, "hashes-", strlen("hashes-")) == 0;
 }
 
+/* The agent lists and removes the files, however small they are. CRIU writes one per thread, and a few per
+ * process. */
+enum { MAX_IMAGE_FILES = 16384 };
+static unsigned created_files;
+
+static int open_or_create(int directory, const char *name) {
+    const int flags = O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+    int fd = openat(directory, name, flags);
+    if (fd >= 0 || errno != ENOENT) return fd;
+    if (created_files == MAX_IMAGE_FILES) return errno = EMLINK, -1;
+    created_files++;
+    return openat(directory, name, flags | O_CREAT, 0600);
+}
+
 /* An existing file must be one that root has created. */
 static int open_image(int directory, const char *name, bool truncate) {
     struct stat status;
     if (!is_safe_image_name(name, strlen(name)) || (is_checkpoint && !is_criu_image_name(name)))
         return deny(-1);
-    int fd = openat(directory, name, O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+    int fd = open_or_create(directory, name);
     if (fd < 0) return -1;
     if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode) || status.st_uid != 0 || status.st_nlink != 1 ||
         (truncate && status.st_size > 0 && ftruncate(fd, 0) != 0))
@@ -205,7 +219,8 @@ static int open_through_broker(enum operation operation, uint32_t option, const 
 
 int broker_open_image(const char *name, bool truncate) {
     int fd = open_through_broker(OPEN_IMAGE, truncate, name);
-    if (fd < 0) fail("cannot write %s: %m", name);
+    if (fd < 0 && errno == EMLINK) fail("the images have more than %d files", MAX_IMAGE_FILES);
+    else if (fd < 0) fail("cannot write %s: %m", name);
     return fd;
 }
 

@@ -238,6 +238,12 @@ describe('the receiver', () => {
     expect(readFileSync(join(directory, 'files.img'), 'utf8')).toBe('first');
   });
 
+  test('creates a limited number of files, even if they are empty', async () => {
+    await sendAll(...times(16_385, (index) => block(`${index}.img`, '')));
+    await expect(pages.until(() => false, 100_000, 'no failure')).rejects.toThrow('more than 16384 files');
+    expect(readdirSync(directory).filter((name) => name.endsWith('.img'))).toHaveLength(16_384);
+  }, 120_000);
+
   test('creates no file whose name the agent could not decode and remove', async () => {
     await sendAll(block('pages-\xff.img', 'data'), message(MESSAGE.endImages), block('files.img', 'late'));
     await expect(failure()).rejects.toThrow();

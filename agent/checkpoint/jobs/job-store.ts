@@ -20,6 +20,7 @@ import { readBootId } from '../../platform/linux/proc/machine';
 import { attempt } from '../../platform/linux/proc/proc';
 import type { RemoteTrees } from '../../migration/trees/remote-trees';
 import type { AppendedFile } from './appended-files';
+import { removeTree } from '../../platform/daemon/private-directory';
 
 const RECORD_FILE = 'job.json';
 const TAINT_FILE = 'taint.json';
@@ -304,6 +305,6 @@ export class JobStore {
   async remove(record: Pick<JobRecord, 'id'>): Promise<void> {
     const directory = this.directoryOf(record);
     await rm(join(directory, RECORD_FILE), { force: true }); // first, so that a partial removal leaves no job
-    await rm(directory, { recursive: true, force: true });
+    await removeTree(directory);
   }
 }

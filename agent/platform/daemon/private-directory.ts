@@ -14,7 +14,7 @@ import {
   rmSync,
   statfsSync,
 } from 'node:fs';
-import { opendir, rmdir, unlink } from 'node:fs/promises';
+import { lstat, opendir, rm, rmdir, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { formatBytes } from '../../../scheduler/state/format';
 import { replaceFile } from './replace-file';
@@ -100,6 +100,13 @@ function tryOpen(path: string): number[] {
   } catch {
     return [];
   }
+}
+
+/** Like `rm -rf`, for a path that only root can modify. Removes one file at a time, to keep the agent responsive. */
+export async function removeTree(path: string): Promise<void> {
+  const status = await lstat(path).catch(() => undefined);
+  if (status?.isDirectory() === true) await removeGradually(path).catch(() => undefined);
+  await rm(path, { recursive: true, force: true }); // also reports a lasting error
 }
 
 // fs.rm() would start the removal of all files at once, in one turn of the event loop.

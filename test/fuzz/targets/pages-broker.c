@@ -81,5 +81,6 @@ static void play(struct reader input) {
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
+    created_files = 0;
     return run_isolated(play, data, size);
 }
