@@ -356,10 +356,16 @@ export async function unsharedBytes(directory: string): Promise<number> {
   return files.reduce((sum, file) => sum + allocatedBytes(file), 0);
 }
 
+const STAT_BATCH_SIZE = 256; // a checkpoint's layers can have 100,000 files
+
 async function statFilesIn(directory: string): Promise<Stats[]> {
   // readdir fails if the checkpoint is being deleted.
   const names = await readdir(directory, { recursive: true }).catch(() => []);
-  const files = await Promise.all(names.map((name) => lstat(join(directory, name))));
+  const files: Stats[] = [];
+  while (names.length > 0)
+    files.push(
+      ...(await Promise.all(names.splice(-STAT_BATCH_SIZE).map((name) => lstat(join(directory, name))))),
+    );
   return files.filter((file) => file.isFile());
 }
 

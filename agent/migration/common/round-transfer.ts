@@ -2,7 +2,7 @@
 // with the memory of a process tree that is still running. The files travel as named chunks over one gRPC
 // stream, and the target writes them to its tmpfs. The receiver validates every file name.
 import type { ServerReadableStream, ServiceError } from '@grpc/grpc-js';
-import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync, writeSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readdirSync, readSync, lstatSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type {
   ImageChunk,
@@ -15,7 +15,7 @@ import type {
 } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import { createRoundDirectory } from '../../platform/criu/pre-dump-rounds';
-import { hasFreeSpaceMargin } from '../../platform/daemon/private-directory';
+import { hasFreeSpaceMargin, readNames } from '../../platform/daemon/private-directory';
 import type { Peers } from '../../cluster/rpc/peers';
 import { refusalIn, describeCallError } from '../../cluster/rpc/peer-client';
 
@@ -23,6 +23,7 @@ import { refusalIn, describeCallError } from '../../cluster/rpc/peer-client';
 const CHUNK_BYTES = 1 << 20;
 const TRANSFER_TIMEOUT_MS = 300_000;
 const MAX_FILES_PER_ROUND = 16_384; // a round has two or three files per process
+const MAX_MEASURED_FILES = 2048;
 const SAFE_NAME_PATTERN = /^[A-Za-z0-9_.-]+$/;
 
 /**
@@ -69,9 +70,15 @@ export async function sendRound(
   return answered;
 }
 
-/** Returns the number of bytes that `sendRound` sends for a directory. */
+/**
+ * Returns the number of bytes that `sendRound` sends for a directory. The result is too low for a directory with
+ * thousands of files, because another node can choose that number.
+ */
 export function imageBytes(directory: string): number {
-  return imageFiles(directory).reduce((sum, file) => sum + statSync(join(directory, file)).size, 0);
+  return readNames(directory, MAX_MEASURED_FILES)
+    .filter((name) => !name.endsWith('.log'))
+    .map((name) => lstatSync(join(directory, name), { throwIfNoEntry: false }))
+    .reduce((sum, file) => sum + (file?.isFile() === true ? file.size : 0), 0);
 }
 
 function imageFiles(directory: string): string[] {

@@ -1,8 +1,8 @@
 // Tests the limit on the files of a pre-copy round, whose sender may be an untrusted node.
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { receiveRound } from '../../../../../agent/migration/common/round-transfer';
+import { imageBytes, receiveRound } from '../../../../../agent/migration/common/round-transfer';
 
 const MAX_FILES = 16_384;
 
@@ -27,6 +27,16 @@ test('rejects a second round in one stream, because each round costs work on the
   const start = { tree: {}, round: 1, file: '' };
   try {
     await expect(receiveRound([start, start] as never, () => directory)).rejects.toThrow('only one round');
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test('measures only the first files of a directory, which each poll of the progress lists again', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-round-'));
+  try {
+    for (let index = 0; index < 2100; index++) writeFileSync(join(directory, `${index}.img`), 'x');
+    expect(imageBytes(directory)).toBe(2048);
   } finally {
     rmSync(directory, { recursive: true });
   }
