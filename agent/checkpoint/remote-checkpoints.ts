@@ -53,6 +53,7 @@ import {
   type Manifest,
   type CheckpointPaths,
 } from './store';
+import { assertSmallFileLists } from '../platform/criu/images';
 
 type Dependencies = Pick<
   AgentContext,
@@ -256,7 +257,7 @@ export async function acceptCheckpoint(
     taintedBy: homeFacts.taint?.node,
     ...(homeFacts.taint === undefined ? {} : NO_RESTART_FIELDS),
   };
-  await assertOnlyCriuImages(paths.images);
+  await checkImages(paths.images, isTrusted);
   await completeImages(paths, manifest);
   const precopyRounds = received.precopyRounds > 0 ? round : 0;
   createFinalDirectory(paths.complete, precopyRounds);
@@ -277,6 +278,11 @@ export async function acceptCheckpoint(
     return refuse('open-file-backup-failed', { error: missingFileReason });
   await commitCheckpoint(paths);
   return ok({ description, manifest });
+}
+
+async function checkImages(directory: string, isTrusted: boolean): Promise<void> {
+  await assertOnlyCriuImages(directory);
+  if (!isTrusted) assertSmallFileLists(directory);
 }
 
 // Replaces the remote node's error if the real cause was a lack of space here, or a file that krg-pages may not

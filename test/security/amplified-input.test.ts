@@ -212,3 +212,9 @@ test("reads only the first notes of a user's ELF file, and no long build ID", ()
     undefined,
   ]);
 });
+
+test('stops an edit that multiplies a long value by a repeated field', () => {
+  const edit = (): number =>
+    withFields(repeated(Buffer.of(10, 0), 20_000), new Map([[1, Buffer.alloc(1000)]])).length;
+  expect(edit).toThrow('too large');
+});

@@ -129,6 +129,13 @@ test('refuses a description with thousands of processes', async () => {
   );
 });
 
+test.each(['files.img', 'remap-fpath.img'])('does not parse a huge %s of a checkpoint', async (name) => {
+  await lie(
+    `(description, images) => (require('fs').appendFileSync(images + '/${name}', Buffer.alloc(1_200_000)), description)`,
+  );
+  expect(await checkpointError()).toContain(`${name} exceeds the size limit`);
+});
+
 test('keeps only a small record of a returning tree, whatever the node reports', async () => {
   const closed = `{ id: 20, kind: 'pipe', direction: 'out', fd: -1, pid: ${pid}, path: 'a'.repeat(100_000) }`;
   await lie(

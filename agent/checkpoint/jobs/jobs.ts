@@ -150,9 +150,13 @@ function deathTimeOf({ record, loss }: Job): number {
   return record.diedByMs ?? loss?.timeMs ?? bootTimeMs();
 }
 
+const MIN_EARLY_CHECKPOINT_INTERVAL_MS = 2000; // an untrusted node can report a downtime of 0
+
 // Failed checkpoints keep their backoff, and a job that fills the log quickly still gets most of the time.
 function isUndoLogCheckpointDue({ isUndoLogFull, state, plan, lastCheckpointMs, record }: Job): boolean {
-  const hasRunEnough = Date.now() - lastCheckpointMs > MIN_RUNTIME_PER_DOWNTIME * record.costMs;
+  const hasRunEnough =
+    Date.now() - lastCheckpointMs >
+    Math.max(MIN_EARLY_CHECKPOINT_INTERVAL_MS, MIN_RUNTIME_PER_DOWNTIME * record.costMs);
   return isUndoLogFull === true && state === 'running' && plan.failures === 0 && hasRunEnough;
 }
 

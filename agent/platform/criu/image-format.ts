@@ -92,11 +92,14 @@ class Splicer {
   private readonly blocks: Buffer[] = [];
   private readonly parts: Buffer[] = [];
   private copiedBytes = 0;
+  private addedBytes = 0;
 
   constructor(private readonly original: Buffer) {}
 
   /** Replaces `range`, a view of the original that follows all earlier ranges. */
   replace(range: Buffer, ...replacement: Buffer[]): void {
+    this.addedBytes += replacement.reduce((sum, { length }) => sum + length, -range.length);
+    if (this.addedBytes > MAX_IMAGE_BYTES) throw new Error('an edit makes a CRIU image too large');
     const from = range.byteOffset - this.original.byteOffset;
     this.parts.push(this.original.subarray(this.copiedBytes, from), ...replacement);
     this.copiedBytes = from + range.length;
