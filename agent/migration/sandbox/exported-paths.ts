@@ -59,7 +59,14 @@ export function mergeExports(
   ];
 }
 
-/** Returns whether a writable export covers `path`, which must contain no symbolic links. */
-export function isExported(path: string, exportedPaths: readonly ExportedPath[]): boolean {
-  return exportedPaths.some((item) => item.access === 'WRITABLE' && `${path}/`.startsWith(`${item.path}/`));
+/**
+ * Returns a predicate for whether a writable export covers a path, which must contain no symbolic links. An
+ * untrusted node chooses the number of exports, by creating temporary files, so the predicate scans no list.
+ */
+export function createExportCheck(exportedPaths: readonly ExportedPath[]): (path: string) => boolean {
+  const writable = new Set(
+    exportedPaths.filter(({ access }) => access === 'WRITABLE').map(({ path }) => path),
+  );
+  const depths = [...new Set(Array.from(writable, (path) => path.split('/').length))];
+  return (path) => depths.some((depth) => writable.has(path.split('/', depth).join('/')));
 }

@@ -52,7 +52,7 @@ import { DeadlockProbeRelay } from './deadlock-probes';
 import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
 import { addExports } from './export-command';
 import {
-  isExported,
+  createExportCheck,
   mergeExports,
   requestedExports,
   type ExportedPath,
@@ -684,8 +684,7 @@ export class FileServers {
     const server = await this.findServer((item) => item.number === number);
     if (server?.exportedPaths === undefined) return () => server !== undefined;
     const temporaryFiles = await this.runExport(server, { wanted: [], treeId: server.treeId });
-    const exportedPaths = [...server.exportedPaths, ...temporaryFiles];
-    return (path) => isExported(path, exportedPaths);
+    return createExportCheck([...server.exportedPaths, ...temporaryFiles]);
   }
 
   /** Returns the configured paths (`sandbox.hidden`) that a new server hides from this user's guests. */

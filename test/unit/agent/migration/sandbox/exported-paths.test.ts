@@ -1,7 +1,7 @@
 // Tests which exports the agent requests for a restricted sandbox, and which paths count as writable.
 // test/security/exports.test.ts tests how the kernel enforces the exports.
 import {
-  isExported,
+  createExportCheck,
   requestedExports,
   type ExportedPath,
 } from '../../../../../agent/migration/sandbox/exported-paths';
@@ -39,5 +39,19 @@ test.each<[string, ExportedPath['access'], string, boolean]>([
   ['/home/anna/.bashrc', 'PATH_ONLY', '/home/anna', false],
   ['/home/anna/.bashrc', 'WRITABLE', '/home/anna/.bashrc', true],
 ])('decides whether %s is writable with the export %s:%s: %p', (path, access, root, expected) => {
-  expect(isExported(path, [{ path: root, access, inode: '1' }])).toBe(expected);
+  expect(createExportCheck([{ path: root, access, inode: '1' }])(path)).toBe(expected);
+});
+
+test('reads each export once, however many paths a checkpoint lists', () => {
+  const readPath = jest.fn(() => '/tmp/own');
+  const isExported = createExportCheck([
+    {
+      access: 'WRITABLE',
+      get path() {
+        return readPath();
+      },
+    },
+  ]);
+  expect(['/tmp/own/a', '/tmp/owner', '/tmp'].map(isExported)).toEqual([true, false, false]);
+  expect(readPath).toHaveBeenCalledTimes(1);
 });
