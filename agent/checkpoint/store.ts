@@ -162,7 +162,7 @@ export function removeManifest(complete: string): Promise<void> {
 export async function commitCheckpoint({ complete, directory }: CheckpointPaths): Promise<void> {
   await compressMemory(complete);
   await writeChecksums(complete);
-  for (const name of await readdir(complete, { recursive: true })) await sync(join(complete, name));
+  for await (const path of eachPathBelow(complete)) await sync(path);
   await sync(complete);
   await rename(complete, directory);
   for (const ancestor of ['..', '../..']) await sync(join(directory, ancestor));
@@ -343,7 +343,7 @@ export async function bytesOnDisk(
 ): Promise<number> {
   const sizes = new Map<number, number>(); // by inode
   for (const { directory } of checkpoints)
-    for (const { ino, ...file } of await statFilesIn(directory)) sizes.set(ino, allocatedBytes(file));
+    for await (const { ino, ...file } of statFilesIn(directory)) sizes.set(ino, allocatedBytes(file));
   return [...sizes.values()].reduce((sum, size) => sum + size, 0);
 }
 
@@ -352,21 +352,30 @@ export async function bytesOnDisk(
  * checkpoints.
  */
 export async function unsharedBytes(directory: string): Promise<number> {
-  const files = (await statFilesIn(directory)).filter(({ nlink }) => nlink === 1);
-  return files.reduce((sum, file) => sum + allocatedBytes(file), 0);
+  let bytes = 0;
+  for await (const file of statFilesIn(directory)) if (file.nlink === 1) bytes += allocatedBytes(file);
+  return bytes;
 }
 
-const STAT_BATCH_SIZE = 256; // a checkpoint's layers can have 100,000 files
+// Keeps no list, because the layers of an untrusted node's checkpoint can have 100,000 files.
+async function* statFilesIn(directory: string): AsyncGenerator<Stats> {
+  try {
+    for await (const path of eachPathBelow(directory)) {
+      const file = await lstat(path);
+      if (file.isFile()) yield file;
+    }
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error; // ENOENT: the checkpoint is being deleted
+  }
+}
 
-async function statFilesIn(directory: string): Promise<Stats[]> {
-  // readdir fails if the checkpoint is being deleted.
-  const names = await readdir(directory, { recursive: true }).catch(() => []);
-  const files: Stats[] = [];
-  while (names.length > 0)
-    files.push(
-      ...(await Promise.all(names.splice(-STAT_BATCH_SIZE).map((name) => lstat(join(directory, name))))),
-    );
-  return files.filter((file) => file.isFile());
+// Omits symbolic links. A recursive `readdir` would follow each layer's link to the previous layer.
+async function* eachPathBelow(directory: string): AsyncGenerator<string> {
+  for (const entry of await readdir(directory, { withFileTypes: true })) {
+    const path = join(directory, entry.name);
+    if (entry.isDirectory()) yield* eachPathBelow(path);
+    if (!entry.isSymbolicLink()) yield path;
+  }
 }
 
 // Uses the block count, because zero pages are stored as holes.

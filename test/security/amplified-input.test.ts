@@ -1,13 +1,13 @@
 // Tests that a bounded number of bytes from an untrusted node or a user's process cannot become an unbounded
 // number of objects, queued frames or stored characters in the agent.
-import { mkdirSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Writer } from 'protobufjs/minimal';
 import { filterChange } from '../../agent/cluster/rpc/untrusted-filter';
-import { completeImages, MANIFEST_FILE, type Manifest } from '../../agent/checkpoint/store';
+import { completeImages, MANIFEST_FILE, unsharedBytes, type Manifest } from '../../agent/checkpoint/store';
 import { ManifestReceiver } from '../../agent/migration/common/tree-manifest';
 import { serveRecalls } from '../../agent/migration/home/recalls';
 import {
@@ -217,4 +217,12 @@ test('stops an edit that multiplies a long value by a repeated field', () => {
   const edit = (): number =>
     withFields(repeated(Buffer.of(10, 0), 20_000), new Map([[1, Buffer.alloc(1000)]])).length;
   expect(edit).toThrow('too large');
+});
+
+test("visits each file of a checkpoint once, despite the links between the checkpoint's layers", async () => {
+  const directory = join(scratch.path, 'layered');
+  mkdirSync(join(directory, '1'), { recursive: true });
+  writeFileSync(join(directory, '1/pages-1.img'), Buffer.alloc(4096, 1));
+  symlinkSync('1', join(directory, 'parent'));
+  expect(await unsharedBytes(directory)).toBe(4096);
 });

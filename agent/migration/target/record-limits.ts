@@ -6,7 +6,7 @@ import type { Guests } from '../trees/guests';
 
 const MAX_CODE_ADDRESSES = 2048;
 const MAX_OPEN_DIRECTORIES = 1024;
-/** Leaves room for about 7000 PIDs beside full lists of hints. */
+/** Fits the PIDs of the largest tainted tree beside full lists of hints. */
 const MAX_TAINTED_RECORD_BYTES = 128 << 10;
 /** Per user. An untrusted node can send one guest back and forth, and each visit can leave a record. */
 const MAX_TAINTED_ORPHAN_RECORDS = 64;

@@ -16,6 +16,7 @@ import {
   symlink,
 } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { removeTree } from '../daemon/private-directory';
 import { execFile, ProgramFailure } from '../linux/child-process';
 import { bootTimeMs } from '../linux/proc/clocks';
 
@@ -105,7 +106,7 @@ export async function removeCopyOnError<T>(images: string, act: () => T | Promis
 
 /** Removes a copy, given the path that `makeDecompressedCopy` returned. */
 export async function removeCopy(images: string): Promise<void> {
-  await rm(dirname(images), { recursive: true, force: true });
+  await removeTree(dirname(images));
 }
 
 /**
