@@ -30,6 +30,7 @@ export function healthyFacts(): Facts {
     certificates: { node: validity, authority: validity },
     disks: [{ path: '/run/krg', freeBytes: 1 << 30 }],
     accounts: { users: [{ uid: 1000, name: 'alice' }], groups: [] },
+    idConflicts: [],
     peers: [],
   };
 }

@@ -12,6 +12,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   criu: machine.checkCriu,
   cgroups: machine.checkCgroups,
   disk: machine.checkDisks,
+  'reserved-ids': machine.checkReservedIds,
   config: machine.checkConfig,
   agent: machine.checkAgent,
   ports: machine.checkPorts,

@@ -18,6 +18,16 @@ export interface Accounts {
   readonly groups: Account[];
 }
 
+/** An account or a subordinate range that has an ID which krg reserves. */
+export interface IdConflict {
+  readonly type: 'UID' | 'GID';
+  /** For a range, the first reserved ID in the range. */
+  readonly id: number;
+  /** The name of the user or group, or the owner of the range. */
+  readonly owner: string;
+  readonly isSubordinate: boolean;
+}
+
 /** The validity period of a certificate, as Unix times in milliseconds. */
 export interface Validity {
   readonly fromMs: number;
@@ -74,6 +84,8 @@ export interface MachineFacts extends DoctorRequest {
   readonly certificates: { readonly node: Validity; readonly authority: Validity } | string | undefined;
   readonly disks: readonly DiskFacts[];
   readonly accounts: Accounts;
+  /** Undefined if the name service did not answer. */
+  readonly idConflicts: readonly IdConflict[] | undefined;
 }
 
 /** The validated reply of another node. */

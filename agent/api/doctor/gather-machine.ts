@@ -20,6 +20,7 @@ import { findCgroup2Mount } from '../../platform/linux/proc/proc';
 import { readAccounts } from './accounts';
 import type { ConfigFacts, DiskFacts, MachineFacts, PortFacts, Validity } from './facts';
 import { gatherCriu } from './gather-criu';
+import { readIdConflicts } from './reserved-ids';
 
 const REQUIRED_DEVICES = ['/dev/fuse', '/dev/net/tun']; // for homefs and the network proxy
 
@@ -95,6 +96,7 @@ export async function gatherMachine(
         : identity,
     disks: readDisks([paths.run, paths.lib]),
     accounts: readAccounts(),
+    idConflicts: request.isRootless ? [] : await readIdConflicts(),
     ports: await readPorts(config, request),
   };
 }

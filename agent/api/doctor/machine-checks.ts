@@ -104,6 +104,23 @@ export const checkDisks: Check = ({ disks }) => {
   return problems.length > 0 ? problems : [passed(disks.map(describe).join(', '))];
 };
 
+/** Checks that no account and no subordinate range has an ID that krg reserves for its own processes. */
+export const checkReservedIds: Check = ({ idConflicts, isRootless }) => {
+  if (isRootless) return [NOT_FOR_ROOTLESS];
+  if (idConflicts === undefined) return [skipped('the name service did not answer')];
+  const problems = idConflicts.map(({ type, id, owner, isSubordinate }) => {
+    const account = type === 'UID' ? 'user' : 'group';
+    const holder = isSubordinate ? `a subordinate range of ${owner}` : `the ${account} ${owner}`;
+    return failed(
+      `${holder} has the reserved ${type} ${id}, and so could kill or take over krg's helpers`,
+      isSubordinate
+        ? `Move the range in /etc/sub${type.toLowerCase()}. docs/admin/security.md lists the reserved IDs.`
+        : `Give the ${account} another ${type}. docs/admin/security.md lists the reserved IDs.`,
+    );
+  });
+  return problems.length > 0 ? problems : [passed("no account has one of krg's reserved IDs")];
+};
+
 /** Checks krg.toml. A machine without the file is not at fault: it has not joined a cluster yet. */
 export const checkConfig: Check = ({ config, agent }) => {
   switch (config.state) {

@@ -12,11 +12,11 @@ import type { FileUser } from './proc/credentials';
 import { subordinateOwnerOf } from './subordinate-ids';
 
 /** Above the ranges of SSSD and FreeIPA, and below those of systemd (https://systemd.io/UIDS-GIDS/). */
-const FIRST_MAPPED_ID = 0x7800_0000;
+export const FIRST_MAPPED_ID = 0x7800_0000;
 /** The size of a block of IDs. A gid_map with this many groups fits the kernel's limit of one page. */
 const BLOCK_SIZE = 64;
 const MAX_BLOCKS = 1024;
-const MAPPED_ID_COUNT = BLOCK_SIZE * MAX_BLOCKS;
+export const MAPPED_ID_COUNT = BLOCK_SIZE * MAX_BLOCKS;
 const ID_LIMIT = 2 ** 32 - 1;
 
 type Paths = Pick<Config, 'paths'>;

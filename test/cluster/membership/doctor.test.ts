@@ -113,6 +113,23 @@ test('doctor and init name the program that has taken the port', async () => {
   await lab.output('n1', ['krgadm', 'ca', 'backup', '/root/ca']); // or doctor would warn from now on
 });
 
+test('doctor finds the accounts and subordinate ranges that have a reserved ID', async () => {
+  const files = '/etc/passwd /etc/group /etc/subuid';
+  await lab.output('n1', ['sh', '-ec', `touch ${files}; mkdir /root/saved; cp -p ${files} /root/saved`]);
+  try {
+    await shell('n1', "echo 'mallory:x:2013331456:100::/:/bin/sh' >>/etc/passwd");
+    await shell('n1', "printf 'below:x:65525:\\nops:x:65528:\\n' >>/etc/group");
+    await shell('n1', "printf 'alice:60000:5526\\nbob:65533:10\\n' >>/etc/subuid");
+    expect((await problems('n1')).filter((line) => line.includes('reserved-ids'))).toEqual([
+      like(/^failure reserved-ids: the user mallory has the reserved UID 2013331456.*another UID/),
+      like(/^failure reserved-ids: a subordinate range of bob has the reserved UID 65533.*subuid/),
+      like(/^failure reserved-ids: the group ops has the reserved GID 65528/),
+    ]);
+  } finally {
+    await shell('n1', 'cp -p /root/saved/* /etc');
+  }
+});
+
 test('join names a wrong address, a wrong port and a firewall', async () => {
   const server = lab.spawn('n1', ['node', '-e', BANNER_SERVER, '22']);
   await server.waitForOutput(/listening/);
