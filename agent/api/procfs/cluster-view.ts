@@ -28,6 +28,7 @@ const STALE_VIEW_TTL_MS = 600_000; // how long an unreachable node's last rows a
 const MAX_KIND_SETS = 8;
 const MAX_ROWS = 65_536; // processes and threads of one node
 const MAX_UNTRUSTED_ROWS = 16_384;
+const ROWS_PER_SLICE = 64; // the costliest row takes about 0.2 ms to filter
 const NO_READER = { uid: -1, gid: -1 }; // owns no process
 const EACCES = 13;
 const EHOSTUNREACH = 113;
@@ -165,7 +166,8 @@ export class ClusterView {
     return nodeView;
   }
 
-  // Applies a node's delta, and returns the node's rows that count. Returns undefined if the delta is invalid.
+  // Applies a node's delta, and returns the node's rows that count. Returns undefined if the delta is invalid,
+  // or if the node's budget cannot pay for filtering the rows.
   private async acceptRows(
     node: ClusterNode,
     receiver: RowDeltaDecoder,
@@ -181,7 +183,10 @@ export class ClusterView {
     if (rows === undefined || node.isUntrusted !== true) return rows;
     const pids = rows.map((row) => rowIds(row).tgid);
     const guests = await this.agent.peers.confirmGuests(node, pids, VIEW_TIMEOUT_MS);
-    return budget.measure(() => filterUntrustedRows(node.id, rows, guests));
+    // The filter caches its results, so a large honest node that misses the timeout catches up in later calls.
+    return budget.mapInSlices(rows, ROWS_PER_SLICE, VIEW_TIMEOUT_MS, (slice) =>
+      filterUntrustedRows(node.id, slice, guests),
+    );
   }
 
   private receiverFor(node: number, kinds: readonly string[]): RowDeltaDecoder {

@@ -90,9 +90,9 @@ function rebuildStatus({ status, pid, tgid }: ViewRow, owner: Owner | undefined)
   ]);
   if (owner !== undefined) identity.set('Uid', fourTimes(owner.uid)).set('Gid', fourTimes(owner.gid));
   const values = new Map<string, string>();
-  for (const line of status.slice(0, MAX_TEXT_LENGTH).split('\n', MAX_STATUS_LINES)) {
+  for (const line of maskControls(status.slice(0, MAX_TEXT_LENGTH), '\t\n').split('\n', MAX_STATUS_LINES)) {
     const key = STATUS_LINE.exec(line)?.groups?.['key'];
-    if (key !== undefined) values.set(key, maskControls(line.slice(key.length + 2), '\t'));
+    if (key !== undefined) values.set(key, line.slice(key.length + 2));
   }
   return [...new Map([...values, ...identity])].map(([key, value]) => `${key}:\t${value}\n`).join('');
 }

@@ -1,6 +1,7 @@
 // Limits the share of the agent's main thread and memory that one peer's messages can take. The time is a
 // token bucket of CPU time. While the bucket is empty, the peer's messages wait undecoded, which slows an
 // honest sender through flow control and loses nothing. The waiting bytes count against the memory limit.
+import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
 import { isTrustedKind, type NamedMember } from './member-names';
 
 export interface BudgetLimits {
@@ -99,6 +100,37 @@ export class PeerBudget {
       const { user, system } = process.cpuUsage(before);
       this.charge((user + system) / 1000 + overheadMs);
     }
+  }
+
+  /**
+   * Transforms a list whose cost the peer chooses, one slice per turn of the event loop. Each slice is charged,
+   * and each slice but the first waits while the budget is overdrawn.
+   *
+   * @returns the concatenated results, or undefined if a wait would end more than `timeoutMs` after the call
+   */
+  async mapInSlices<Item, Mapped>(
+    items: readonly Item[],
+    sliceLength: number,
+    timeoutMs: number,
+    mapSlice: (slice: readonly Item[]) => readonly Mapped[],
+  ): Promise<Mapped[] | undefined> {
+    const deadlineMs = performance.now() + timeoutMs;
+    const results: Mapped[] = [];
+    for (let start = 0; start < items.length; start += sliceLength) {
+      if (start > 0 && !(await this.awaitTurn(deadlineMs))) return undefined;
+      results.push(...this.measure(() => mapSlice(items.slice(start, start + sliceLength)), 0));
+    }
+    return results;
+  }
+
+  // Returns false if the budget stays overdrawn beyond the deadline.
+  private async awaitTurn(deadlineMs: number): Promise<boolean> {
+    await nextTurn();
+    for (let waitMs = this.delayMs(); waitMs > 0; waitMs = this.delayMs()) {
+      if (performance.now() + waitMs > deadlineMs) return false;
+      await delay(Math.ceil(waitMs));
+    }
+    return true;
   }
 
   /** Runs `work`, which handles relay frames. A restricted peer can choose costly frames, so it pays in full. */

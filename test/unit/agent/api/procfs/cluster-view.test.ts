@@ -3,6 +3,7 @@
 import { ClusterView } from '../../../../../agent/api/procfs/cluster-view';
 import { RowDeltaEncoder } from '../../../../../agent/api/procfs/row-deltas';
 import { encodeRow } from '../../../../../agent/api/procfs/row-format';
+import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import { localRange } from '../../../../../proto';
 
 test('caches rows only for the most recent kinds of request', async () => {
@@ -33,6 +34,48 @@ test('caches rows only for the most recent kinds of request', async () => {
   for (let count = 0; count < 8; count++) await requestView(`invented${count}`);
   await requestView('stat');
   expect(requestedGenerations.at(-1)).toBe(0);
+});
+
+test("filters an untrusted node's rows only while the node's budget can pay", async () => {
+  const rows = Array.from({ length: 200 }, (_, index) => {
+    const pid = localRange(2).low + index;
+    const texts = {
+      head: `${pid} (a) S${' 1'.repeat(18)}`,
+      middle: '',
+      tail: '',
+      status: '',
+      cmdline: 'listed',
+    };
+    return encodeRow({
+      pid,
+      tgid: pid,
+      uid: 0,
+      gid: 0,
+      startTicks: 1,
+      processor: 0,
+      ...texts,
+      files: new Map(),
+    });
+  });
+  const delta = new RowDeltaEncoder(1).encode(rows, { series: 0, generation: 0 });
+  const value = { ...delta, rows: Buffer.concat(rows), uptimeMs: 0, machine: [] };
+  const [self, other] = [
+    { id: 1, name: 'n1' },
+    { id: 2, name: 'n2', isUntrusted: true },
+  ] as const;
+  const peers = {
+    ...{ self, nodes: [self, other], on: () => undefined },
+    call: () => Promise.resolve({ ok: true, value }),
+    confirmGuests: () => Promise.resolve(new Map()),
+  };
+  const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
+  const countRows = async (): Promise<number> => {
+    const cluster = new ClusterView({ peers } as never, localView as never, () => Promise.resolve('anna'));
+    return (await cluster.snapshot([], { uid: 0, gid: 0 })).toString('latin1').split('listed').length - 1;
+  };
+  expect(await countRows()).toBe(200);
+  budgetOf(other).charge(3_600_000);
+  expect(await countRows()).toBe(0);
 });
 
 describe('private files in the cache', () => {
