@@ -158,6 +158,7 @@ export class Sandboxes {
       hasFiles: true,
       hasNetwork,
       isConfined: files.confined,
+      ...(user === 'root' && { servesRoot: true }),
       ...(userNamespace && { mappedUid: idsOf(user).uid }),
     };
     const sandbox = { record, link, silentSinceMs: undefined };
@@ -270,6 +271,7 @@ export class Sandboxes {
         sockets: nativeSockets.address('netproxy-leaving', id),
         sandboxHolder: existing && holderArgument(existing),
         mappedUid: existing?.mappedUid,
+        servesRoot: existing?.servesRoot,
         homeAddresses: addresses,
         isRestart: this.proxies.has(id),
       }),

@@ -300,6 +300,8 @@ export interface SandboxRecord {
   readonly isConfined?: boolean;
   /** The local UID of the sandbox's user, if that user is mapped (agent/platform/linux/mapped-users.ts). */
   readonly mappedUid?: number;
+  /** True if the home node acts for the sandbox's guests with root's credentials. */
+  readonly servesRoot?: boolean;
 }
 
 /** A node's record of a guest that it runs. */

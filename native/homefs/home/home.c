@@ -121,6 +121,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 static void init_home(void) {
     umask(0); /* each request carries the umask of the requesting process */
     if (!start_mapping_helper(true, user.uid)) report_fatal("cannot start krg-mappings");
+    if (user.uid == 0) create_only_for_root();
     bool has_capabilities = user.uid == 0 && !config->exports_only;
     if (!start_busy_helper(&user, has_capabilities ? 1ULL << CAP_DAC_OVERRIDE : 0, config->exports_only))
         report_fatal("cannot start krg-busy");

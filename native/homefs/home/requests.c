@@ -154,6 +154,22 @@ static bool changes_names(const struct request *request, const struct operation 
     return operation->names > 0 && request->in.opcode != FUSE_LOOKUP;
 }
 
+static bool has_root_credentials;
+
+void create_only_for_root(void) {
+    has_root_credentials = true;
+}
+
+/*
+ * The remote kernel checks the permissions of a thread that has called setfsuid(2), but this server would
+ * make root the owner of the thread's new files.
+ */
+static bool would_create_as_root(const struct fuse_in_header *in) {
+    return has_root_credentials && in->uid != 0 &&
+           (in->opcode == FUSE_CREATE || in->opcode == FUSE_TMPFILE || in->opcode == FUSE_MKNOD ||
+            in->opcode == FUSE_MKDIR || in->opcode == FUSE_SYMLINK);
+}
+
 /*
  * Runs a request that creates, removes or renames a name, unless the path is never served (hidden-paths.h).
  * The directories stay pinned from the check until the change. Otherwise a concurrent FUSE_FORGET and
@@ -237,6 +253,7 @@ void dispatch_request(struct request *request) {
     bool is_supported = opcode < sizeof OPERATIONS / sizeof *OPERATIONS && OPERATIONS[opcode].run != NULL;
     const struct operation *operation = is_supported ? &OPERATIONS[opcode] : NULL;
     int result = is_supported ? parse_request(request, operation) : -ENOSYS;
+    if (result == 0 && would_create_as_root(&request->in)) result = -EACCES;
     /* An orphan is neither killed nor recalled with its tree, but is rolled back with its tree. */
     uint32_t orphan_of = (request->in.pid & ORPHAN_BIT) != 0 ? request->in.pid & ~ORPHAN_BIT : NO_TREE;
     if ((request->in.pid & ORPHAN_BIT) != 0) request->in.pid = NO_TREE;

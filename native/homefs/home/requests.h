@@ -9,6 +9,12 @@
 void dispatch_request(struct request *request);
 
 /*
+ * Makes the server, which has root's credentials, fail with EACCES when a thread with another file system UID
+ * creates a file. Call before the first request.
+ */
+void create_only_for_root(void);
+
+/*
  * Fences the server after the remote node was declared failed. Waits for the running requests; later requests
  * fail with EIO.
  */

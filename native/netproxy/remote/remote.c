@@ -464,7 +464,7 @@ static void init_remote(void) {
     dialer_keep_socket(&dialer);
     if (config->sockets != NULL && !open_departure_listener(config->sockets))
         report_fatal("the address of the handover socket is already in use");
-    if (config->sandbox_holder != NULL) init_services(config->sandbox_holder);
+    if (config->sandbox_holder != NULL) init_services(config->sandbox_holder, config->serves_root);
     else if (!enter_nosuid_mounts()) report_fatal(failure());
     enter_network();
     if (!open_reconnect_listener() || !open_barrier_socket())

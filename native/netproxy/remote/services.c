@@ -44,13 +44,14 @@ static long long requested_ms;
 static int loop_epoll_fd, unacked_log_messages; /* syslog messages not yet written at home */
 static int reconnect_listener;                  /* listens on RECONNECT_ADDRESS */
 
-void init_services(const char *sandbox_holder) {
+void init_services(const char *sandbox_holder, bool serves_root) {
     char name[16];
     snprintf(name, sizeof name, "fd/%d", HOLDER_RUN_FD);
     int run = open_holder_file(sandbox_holder, name, O_PATH | O_DIRECTORY);
     has_run_directory = run >= 0 && fchdir(run) == 0;
     if (run >= 0) close(run);
-    umask(0); /* every user may connect to the sockets */
+    /* The sockets belong to this process's UID, so with mode 0711 only CAP_DAC_OVERRIDE can connect. */
+    umask(serves_root ? 0066 : 0);
 }
 
 bool poll_services(int epoll_fd) {

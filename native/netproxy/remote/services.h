@@ -9,8 +9,11 @@
 /*
  * Changes this process's working directory to the sandbox's /run. Call as root. `sandbox_holder` is as in
  * lib/sandbox.h.
+ *
+ * The services see the home endpoint's user as their peer. If that user is root (`serves_root`), a guest that
+ * has dropped its privileges cannot connect.
  */
-void init_services(const char *sandbox_holder);
+void init_services(const char *sandbox_holder, bool serves_root);
 
 /*
  * Requests the list of services from the home endpoint, at most every 2 s. Returns true once a list has
