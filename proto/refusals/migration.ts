@@ -373,6 +373,12 @@ export const MIGRATION_REFUSALS = {
     summary: 'A PID of the tree is in use on the target.',
     remedy: 'Retry in a moment, or choose another node.',
   },
+  'pid-held-by-survivors': {
+    kind: 'busy',
+    message: ({ pid }: { pid: number }) => `children of an earlier process with PID ${pid} still run there`,
+    summary: "An earlier holder of the tree's PID has left processes on the target.",
+    remedy: 'Choose another node, or start the program again.',
+  },
   'criu-too-old': {
     kind: 'cannot-move',
     message: ({ version, sourceVersion }: { version: string; sourceVersion: string }) =>

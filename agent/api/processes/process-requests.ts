@@ -29,7 +29,7 @@ import type { ProcessListing } from './listing';
 
 type Dependencies = Pick<
   AgentContext,
-  'gossip' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+  'cgroups' | 'gossip' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
 >;
 
 const RPC_TIMEOUT_MS = 2000;

@@ -8,6 +8,7 @@ import type { Guest } from '../trees/guest';
 import { queryLocation } from '../common/query-location';
 import { continueCutCalls } from '../source/cut-calls';
 import type { FrozenTrees } from '../source/frozen-trees';
+import { guestRootedAt } from '../trees/nested-trees';
 
 const QUERY_HOME_AFTER_MS = 2000; // A home node whose agent restarts normally reconnects within this time.
 const RPC_TIMEOUT_MS = 1000;
@@ -54,7 +55,7 @@ export class OrphanedGuests {
   private processesOf({ record }: Guest): NodeProcess[] {
     const { guests, table } = this.agent;
     const root = table.byPid(record.pid);
-    if (root !== undefined) return table.treeOf(root);
+    if (root !== undefined && guestRootedAt(this.agent, root) !== undefined) return table.treeOf(root);
     return guests
       .outerPidsOf(record)
       .flatMap((outerPid) => table.byOuterPid(outerPid) ?? [])

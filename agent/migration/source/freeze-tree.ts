@@ -15,7 +15,7 @@ import { toFrozenRef, type FrozenProcess, type FrozenTree, type FrozenTrees } fr
 import { freezeWithoutLocks, type BlockingLockFinder } from './file-locks';
 import { continueCutCalls, REPAIR_TIMEOUT_MESSAGE, type RepairedCalls } from './cut-calls';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
-import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
+import { enclosingGuestOf, isNestedRoot, guestRootedAt } from '../trees/nested-trees';
 import { checkCgroups, checkForLandlock } from './hidden-confinement';
 import { findPrivateResources } from './private-resources';
 import { readPosixLocks } from '../../platform/linux/proc/lock-table';
@@ -57,7 +57,7 @@ export function checkCanFreeze(
   held?: FrozenTree,
 ): Refusal | undefined {
   const earlier = held === undefined ? frozen.get(ref.pid) : undefined;
-  const running = isAtOrigin(agent, root) ? 0 : agent.guests.get(ref.pid)?.record.generation;
+  const running = isAtOrigin(agent, root) ? 0 : guestRootedAt(agent, root)?.record.generation;
   const verdict = decideDump(running, earlier === undefined ? undefined : toFrozenRef(earlier), ref);
   const node = agent.peers.self.name;
   if (verdict === 'not-found')

@@ -7,6 +7,7 @@ import { beginFreezing, checkCanFreeze, freezeTree } from './freeze-tree';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 import type { SourceOutcome } from './source-outcome';
 import { recordInterruptedWaits } from './thread-waits';
+import { guestRootedAt } from '../trees/nested-trees';
 
 type Dependencies = Pick<
   AgentContext,
@@ -40,8 +41,9 @@ export class MemoryHolds {
 
   /** Freezes the tree. Resolves with false if that is impossible; the tree then keeps running. */
   async hold(root: NodeProcess): Promise<boolean> {
-    const { guests, peers, sleepTimes, table } = this.agent;
-    const ref = { pid: root.pid, generation: guests.get(root.pid)?.record.generation ?? 0, migrationId: 0 };
+    const { peers, sleepTimes, table } = this.agent;
+    const generation = guestRootedAt(this.agent, root)?.record.generation ?? 0;
+    const ref = { pid: root.pid, generation, migrationId: 0 };
     if (checkCanFreeze(this.agent, this.frozen, ref, root) !== undefined) return false;
     let tree: FrozenTree | undefined;
     try {

@@ -40,7 +40,7 @@ import {
 } from '../common/choose-mode';
 import { pagesId } from '../../platform/native/native-link';
 import { endGuestProcess } from '../trees/end-process';
-import { countNotifyFilters, isTreeRoot } from '../trees/nested-trees';
+import { countNotifyFilters, isTreeRoot, guestRootedAt } from '../trees/nested-trees';
 import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import { checkAffinity } from '../preflight/node-affinity';
 import type { DirectSignals } from './direct-signals';
@@ -562,9 +562,9 @@ export class OutgoingMigrations {
 
   // False for a tree that is tainted already, for which only the home record counts.
   private wouldTaint({ root, target }: OwnedCandidate): boolean {
-    const { guests, peers } = this.agent;
+    const { peers } = this.agent;
     const isTainted =
-      peers.self.isUntrusted === true || guests.get(root.pid)?.record.sandbox?.isConfined === true;
+      peers.self.isUntrusted === true || guestRootedAt(this.agent, root)?.record.sandbox?.isConfined === true;
     return !isTainted && !peers.isTrusted(target);
   }
 

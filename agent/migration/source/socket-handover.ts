@@ -11,8 +11,9 @@ import type { AgentContext } from '../../context';
 import { formatDescriptorArg, formatSocketArg } from '../common/socket-argument';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { processRefs } from '../../platform/linux/proc/process-ref';
+import { guestRootedAt } from '../trees/nested-trees';
 
-type Dependencies = Pick<AgentContext, 'guests' | 'homeSockets' | 'peers' | 'sandboxes'>;
+type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'homeSockets' | 'peers' | 'sandboxes'>;
 
 const HANDOVER_TIMEOUT_MS = 12_000;
 // A reset needs no addresses, but an empty remote address would denote a port.
@@ -52,7 +53,7 @@ export async function handOverSockets(
       .map((socket) => formatSocketArg(holders.get(socket.pid), socket));
   const directSockets = argsFor(true);
   const proxiedSockets = argsFor(false);
-  const sandbox = agent.guests.get(root.pid)?.record.sandbox;
+  const sandbox = guestRootedAt(agent, root)?.record.sandbox;
   const handOver = async (): Promise<void> => {
     if (directSockets.length > 0) await agent.homeSockets.takeFromLocal(root.pid, directSockets);
     if (sandbox !== undefined && proxiedSockets.length > 0)

@@ -46,7 +46,7 @@ import {
 import { mappingLockReason } from './mapping-locks';
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
-import { countNotifyFilters, enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
+import { countNotifyFilters, enclosingGuestOf, isNestedRoot, guestRootedAt } from '../trees/nested-trees';
 import {
   foreignSandboxOf,
   hasHomeFiles,
@@ -215,7 +215,7 @@ export class TreeInspector {
       (root.kind === 'local' || this.returnedStartTimeMs(root) !== undefined)
     )
       return facts.pendingLink;
-    const carried = this.agent.guests.get(root.pid)?.record.openDirectories;
+    const carried = guestRootedAt(this.agent, root)?.record.openDirectories;
     if (facts.directories.length === 0) return unsafePointReason(facts, carried);
     const isServed = hasHomeFiles(this.agent, root);
     return unsafePointWhileLocking(facts, carried, pathsBeingLocked(facts.processes), isServed);
@@ -379,7 +379,7 @@ export class TreeInspector {
       ...options,
       nodeName: (pid) => this.agent.remoteTrees.nodeNameOf(pid),
     };
-    const channels = this.agent.guests.get(root.pid)?.record.channels ?? [];
+    const channels = guestRootedAt(this.agent, root)?.record.channels ?? [];
     const channelKeys = root.kind === 'local' || nested ? undefined : new Set(channels.map(({ key }) => key));
     const foreignChannels = channels.filter(({ path }) => path === FOREIGN_PEER).map(({ key }) => key);
     const facts = await gatherTreeFacts(root, { ...context, foreignChannels }, channelKeys, onLarge);
@@ -389,7 +389,7 @@ export class TreeInspector {
       this.whyGuestStays(root, facts);
     if (blockingReason !== undefined) return { ...facts, reason: blockingReason };
     if (root.kind !== 'guest' || nested) return facts;
-    return this.withKnownChannels(root.pid, facts);
+    return this.withKnownChannels(root, facts);
   }
 
   // CRIU can take longer to resume thousands of threads than the home node waits. Until then CRIU traces the
@@ -405,7 +405,7 @@ export class TreeInspector {
 
   private returnedStartTimeMs(root: NodeProcess): number | undefined {
     const hasReturned = homeNode(root.pid) === this.agent.peers.self.id && !hasHomeFiles(this.agent, root);
-    return hasReturned ? this.agent.guests.get(root.pid)?.record.startTimeMs : undefined;
+    return hasReturned ? guestRootedAt(this.agent, root)?.record.startTimeMs : undefined;
   }
 
   private whyGuestStays(root: NodeProcess, { maps, user }: TreeFacts): Refusal | undefined {
@@ -450,9 +450,9 @@ export class TreeInspector {
   private networkOptionsFor(
     root: NodeProcess,
   ): Pick<PreflightContext, 'keepsNetwork' | 'isAtHome' | 'isInSandbox'> {
-    const { guests, config, peers } = this.agent;
+    const { config, peers } = this.agent;
     const isAtHome = homeNode(root.pid) === peers.self.id;
-    const guest = root.kind === 'guest' ? guests.get(root.pid)?.record : undefined;
+    const guest = guestRootedAt(this.agent, root)?.record;
     if (root.kind !== 'guest' || (isAtHome && guest !== undefined && guest.sandbox === undefined))
       return { keepsNetwork: config.sandbox.network, isAtHome, isInSandbox: false };
     const isInSandbox = guest?.sandbox?.hasNetwork === true;
@@ -525,7 +525,7 @@ export class TreeInspector {
   // Refuses a guest that runs directly on the node that serves its files, if that node is not the guest's
   // home node. The home node cannot hand over the files that the guest has open there.
   private whyAtFileServerNode(root: NodeProcess): Refusal | undefined {
-    const { sandbox, filesNode: fileServerNode } = this.agent.guests.get(root.pid)?.record ?? {};
+    const { sandbox, filesNode: fileServerNode } = guestRootedAt(this.agent, root)?.record ?? {};
     return fileServerNode === undefined || sandbox !== undefined ? undefined : refusal('runs-at-file-server');
   }
 
@@ -545,9 +545,9 @@ export class TreeInspector {
   // Matches a guest's channels (its relayed descriptors) against the guest's record. The channels keep the
   // IDs and properties that the home node assigned. A channel that is not in the record does not lead to the
   // shim but to another process on this node, which prevents the migration.
-  private withKnownChannels(pid: number, facts: TreeFacts): TreeFacts {
-    const record = this.agent.guests.get(pid)?.record;
-    if (record === undefined) return { ...facts, reason: refusal('not-tree-root', { pid }) };
+  private withKnownChannels(root: NodeProcess, facts: TreeFacts): TreeFacts {
+    const record = guestRootedAt(this.agent, root)?.record;
+    if (record === undefined) return { ...facts, reason: refusal('not-tree-root', { pid: root.pid }) };
     const channelsByKey = new Map(record.channels.map((channel) => [channel.key, channel]));
     const unknownChannel = facts.channels.find((channel) => !channelsByKey.has(channel.key));
     const nodeName = this.agent.peers.self.name;
@@ -582,7 +582,7 @@ export class TreeInspector {
     knownArgs?: readonly (readonly string[])[],
   ): Promise<TreeDescription> {
     const { config, table } = this.agent;
-    const guest = this.agent.guests.get(root.pid)?.record;
+    const guest = guestRootedAt(this.agent, root)?.record;
     return {
       tree: ref,
       processes: await this.processMessages(root, facts, knownArgs),
@@ -660,7 +660,7 @@ export class TreeInspector {
     const { files } = this.agent;
     const lookup = verifiedLookup(files, facts);
     const code = encodeCodeMappings(facts.maps);
-    const arrivalRecord = this.agent.guests.get(root.pid)?.record;
+    const arrivalRecord = guestRootedAt(this.agent, root)?.record;
     // A tree that uses homefs sees the same files on every target, so there is nothing to compare.
     const usesHomeFiles = hasHomeFiles(this.agent, root);
     return {
@@ -696,8 +696,10 @@ export class TreeInspector {
 
   // Returns the resource limits of the tree's cgroups on the home node, which apply on every node.
   private limitsOf(rootPid: number, root: NodeProcess): CgroupLimits | undefined {
-    const { guests, cgroups } = this.agent;
-    return guests.get(root.pid)?.record.limits ?? cgroups.limitsAt(this.cgroupOf(rootPid, root));
+    return (
+      guestRootedAt(this.agent, root)?.record.limits ??
+      this.agent.cgroups.limitsAt(this.cgroupOf(rootPid, root))
+    );
   }
 
   private cgroupOf(rootPid: number, { outerPid }: NodeProcess): string | undefined {

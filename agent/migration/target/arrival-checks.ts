@@ -33,6 +33,7 @@ import type { NodeProcess, ProcessTable } from '../../platform/linux/process-tab
 import { whyAccountRefused } from '../../platform/native/account-check';
 import { whyOtherAccount } from '../../platform/linux/user-names';
 import { claimUid } from '../../platform/linux/visiting-users';
+import type { Guests } from '../trees/guests';
 import { isMappedId } from '../../platform/linux/mapped-users';
 
 const PID_POLL_INTERVAL_MS = 10;
@@ -77,6 +78,24 @@ export async function checkLocalFiles(
 ): Promise<Result<readonly RootOpenedFile[]>> {
   const { reason, rootOpened } = await compareWithLocalFiles(agent, tree);
   return reason === undefined ? ok(rootOpened) : refused(reason);
+}
+
+/**
+ * Returns a refusal if this node still has a guest under the tree's PID, which the node would take for the
+ * arriving tree. Waits briefly, because the record of a tree that has just left or ended is about to be removed.
+ */
+export async function whyGuestRecordTaken(
+  guests: Pick<Guests, 'get' | 'hasOtherTree'>,
+  { pid, generation }: { readonly pid: number; readonly generation: number },
+  { user }: TreeDescription__Output,
+): Promise<Refusal | undefined> {
+  for (let polls = 0; polls < MAX_PID_POLLS; polls++) {
+    if (!guests.hasOtherTree(pid, generation, user?.uid ?? 0)) return undefined;
+    await pause(PID_POLL_INTERVAL_MS);
+  }
+  const guest = guests.get(pid);
+  const hasRoot = guest !== undefined && guest.record.rootEnded !== true;
+  return hasRoot ? refusal('pid-in-use', { pid }) : refusal('pid-held-by-survivors', { pid });
 }
 
 // Refreshes the table, and waits for the exiting processes and helpers that hold the tree's PIDs: the tree's own

@@ -39,7 +39,7 @@ import { confineDescription } from '../trees/taint';
 import type { AgentContext } from '../../context';
 import { sampleResumedWaits } from './resumed-waits';
 import type { PostcopyClient } from './postcopy-client';
-import { checkFrozenTree, confirmedRootOpened } from './arrival-checks';
+import { checkFrozenTree, confirmedRootOpened, whyGuestRecordTaken } from './arrival-checks';
 import { resolveArrivalFiles, type ArrivalFiles } from './arrival-files';
 import { readStatusText } from '../../platform/linux/proc/proc';
 import { isDying, type StartedProcess } from '../../platform/linux/proc/process-ref';
@@ -255,6 +255,8 @@ export class IncomingMigrations {
       return refuse('already-incoming', { pid, node: name });
     if (earlier !== undefined) await this.rollBack(earlier);
     await this.oldCopies.waitUntilReleased(pid, OLD_COPY_TIMEOUT_MS);
+    const takenReason = await whyGuestRecordTaken(this.agent.guests, { pid, generation }, description);
+    if (takenReason !== undefined) return refused(cannotAccept(name, pid, takenReason));
     if (request.gpus > 0) {
       const holder = { pid, cgroup: `guests/${pid}.${generation}` };
       this.incomingGpus.get(pid)?.settle();

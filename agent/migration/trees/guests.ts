@@ -252,7 +252,19 @@ export class Guests extends EventEmitter<GuestsEvents> {
   /** Returns the guest that owns a cgroup, given the cgroup's name (`guests/<pid>.<generation>/...`). */
   ofCgroup(name: string | undefined): EnclosingGuest | undefined {
     const [, guestName = '', pid] = /^guests\/((\d+)\.[^/]*)/.exec(name ?? '') ?? [];
-    return this.leftBehind.get(guestName) ?? this.guests.get(Number(pid));
+    const guest = this.guests.get(Number(pid));
+    return guestName === `${pid}.${guest?.record.generation}` ? guest : this.leftBehind.get(guestName);
+  }
+
+  /**
+   * Returns whether processes of an earlier holder of `pid` still run under that PID. A tree that arrives with the
+   * PID would then share their record, their cgroup or their shim. The tree's own earlier visits do not count: those
+   * have the same user and lower generations.
+   */
+  hasOtherTree(pid: number, generation: number, uid: number): boolean {
+    const isOther = ({ record }: EnclosingGuest): boolean =>
+      record.pid === pid && (-record.generation >= generation || (record.user?.uid ?? uid) !== uid);
+    return this.guests.has(pid) || [...this.leftBehind.values()].some(isOther);
   }
 
   /**

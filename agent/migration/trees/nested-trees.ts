@@ -3,21 +3,36 @@
 // tree. The child's deputy (its stand-in on the home node) then stays in the PID namespace of the guests.
 import { isGuestRangePid } from '../../../proto/pid';
 import type { AgentContext } from '../../context';
+import type { Guest } from './guest';
 import type { EnclosingGuest } from './guests';
 import type { NodeProcess } from '../../platform/linux/process-table';
+
+type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid' | 'kind'>;
+
+/**
+ * Returns the guest whose root is this process. The PID alone does not prove that relation: a guest outlives its
+ * root while other processes of the guest remain, and another user's process can take the free PID meanwhile.
+ */
+export function guestRootedAt(
+  agent: Pick<AgentContext, 'guests' | 'cgroups'>,
+  process: TreeProcess,
+): Guest | undefined {
+  const guest = process.kind === 'guest' ? agent.guests.get(process.pid) : undefined;
+  return guest !== undefined && enclosingGuestOf(agent, process) === guest ? guest : undefined;
+}
 
 /**
  * Returns whether a guest forked the process on this node, so that the process can migrate as the root of a
  * nested tree.
  */
 export function isNestedRoot(
-  agent: Pick<AgentContext, 'peers' | 'guests'>,
-  process: Pick<NodeProcess, 'pid' | 'kind'>,
+  agent: Pick<AgentContext, 'peers' | 'guests' | 'cgroups'>,
+  process: TreeProcess,
 ): boolean {
   return (
     process.kind === 'guest' &&
     isGuestRangePid(process.pid, agent.peers.self.id) &&
-    agent.guests.get(process.pid) === undefined
+    guestRootedAt(agent, process) === undefined
   );
 }
 
@@ -26,11 +41,12 @@ export function isNestedRoot(
  * root of a nested tree.
  */
 export function isTreeRoot(
-  agent: Pick<AgentContext, 'peers' | 'guests'>,
-  process: Pick<NodeProcess, 'pid' | 'kind'>,
+  agent: Pick<AgentContext, 'peers' | 'guests' | 'cgroups'>,
+  process: TreeProcess,
 ): boolean {
-  const isRoot = process.kind === 'guest' && agent.guests.get(process.pid) !== undefined;
-  return process.kind === 'local' || isRoot || isNestedRoot(agent, process);
+  return (
+    process.kind === 'local' || guestRootedAt(agent, process) !== undefined || isNestedRoot(agent, process)
+  );
 }
 
 /**
@@ -39,7 +55,7 @@ export function isTreeRoot(
  */
 export function enclosingGuestOf(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
-  process: NodeProcess,
+  process: Pick<NodeProcess, 'outerPid'>,
 ): EnclosingGuest | undefined {
   return agent.guests.ofCgroup(agent.cgroups.nameOf(process.outerPid));
 }

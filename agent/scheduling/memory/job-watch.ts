@@ -38,7 +38,7 @@ export class JobWatch {
   jobs = new Map<number, WatchedJob>();
 
   constructor(
-    private readonly agent: Pick<AgentContext, 'guests' | 'peers' | 'table'>,
+    private readonly agent: Pick<AgentContext, 'cgroups' | 'guests' | 'peers' | 'table'>,
     private readonly capabilities: Pick<
       CapabilityStore,
       'sets' | 'nodeSets' | 'isLocked' | 'mightUseHomeGpu'

@@ -1,0 +1,81 @@
+// Tests the guests whose root process has exited while a child still runs. The node keeps such a guest under the
+// root's PID, which is free again, and must not take a later holder of that PID for the guest.
+import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { eventually } from '../helpers/eventually';
+import { startLab, type Lab } from '../helpers/lab';
+import { refusalText } from '../helpers/refusal-matchers';
+import type { TestProcess } from '../helpers/running';
+
+// Runs a command with the given PID, and exits with the command's status.
+const RUN_WITH_PID = `import ctypes, os, sys
+pid = ctypes.c_int(int(sys.argv[1]))
+arguments = (ctypes.c_uint64 * 10)(0, 0, 0, 0, 17, 0, 0, 0, ctypes.addressof(pid), 1)
+if ctypes.CDLL(None).syscall(435, arguments, 80): sys.exit(os.waitstatus_to_exitcode(os.wait()[1])) # clone3
+os.execvp(sys.argv[2], sys.argv[2:])`;
+
+let lab: Lab;
+
+beforeAll(async () => {
+  lab = await startLab({ nodes: 2 });
+});
+afterAll(() => lab.stop());
+
+const withPid = (pid: string, ...command: string[]): string[] => [
+  'python3',
+  '-c',
+  RUN_WITH_PID,
+  pid,
+  ...command,
+];
+const countSleepers = async (seconds: number): Promise<string> =>
+  (await lab.exec('n2', ['pgrep', '-cfx', `sleep ${seconds}`])).stdout.trim();
+
+/** Runs root's script on n2, which leaves `sleep SECONDS` behind. Returns after the script's PID has become free. */
+async function leaveChild(seconds: number, redirections: string): Promise<{ pid: string; run: TestProcess }> {
+  const script = `echo $$; sleep ${seconds} ${redirections} &`;
+  const run = lab.spawn('n1', ['sh', '-c', `(krgrun --node n2 sh -c '${script}'; echo ended) | cat`], {
+    cwd: '/',
+  });
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)\nended$/m);
+  await eventually(
+    () => countSleepers(seconds),
+    (count) => count === '1',
+  );
+  return { pid, run };
+}
+
+test("refuses a launch under the PID of another user's ended guest, whose child keeps running", async () => {
+  const { pid } = await leaveChild(601, '</dev/null >/dev/null 2>&1');
+  const launch = withPid(pid, ...setprivFor(ATTACKER), 'krgrun', '--node', 'n2', 'echo', 'ran');
+  const { code, stderr } = await eventually(
+    () => lab.exec('n1', launch, { cwd: '/', stdin: '' }),
+    (result) => !result.stderr.includes('[launch-pid-in-use]'), // the home node's record ends a moment later
+  );
+  expect([code, stderr]).toEqual([1, expect.stringMatching(refusalText('pid-held-by-survivors', pid))]);
+  expect(await countSleepers(601)).toBe('1');
+});
+
+test("does not freeze root's ended guest for another user's process with its PID", async () => {
+  const { pid, run } = await leaveChild(602, ''); // the child's open stdout keeps the home node's record
+  const init = await lab.output('n2', [
+    'sh',
+    '-c',
+    "grep -Pls '^NSpid:\\t\\d+\\t1$' /proc/[0-9]*/status | cut -d/ -f3",
+  ]);
+  const program = [...setprivFor(ATTACKER), 'sh', '-c', 'echo ready; exec sleep 603 <&- >&- 2>&-'];
+  const impostor = lab.spawn('n2', ['nsenter', '-t', init, '-p', '-m', ...withPid(pid, ...program)], {
+    cwd: '/',
+  });
+  try {
+    await impostor.waitForOutput(/ready/);
+    await eventually(
+      () => countSleepers(603),
+      (count) => count === '1',
+    );
+    const { stderr } = await lab.exec('n1', [...setprivFor(ATTACKER), 'checkpoint', pid], { cwd: '/' });
+    expect(stderr).toMatch(/\[(stale-generation|not-tree-root)\]/);
+  } finally {
+    await lab.exec('n2', ['pkill', '-fx', 'sleep 60[23]']);
+    await Promise.all([impostor.result(), run.result()]);
+  }
+});
