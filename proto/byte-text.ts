@@ -5,6 +5,14 @@
 const REPLACEMENT_CHARACTER = '\ufffd'; // Node.js decodes invalid bytes to this character
 const ESCAPED_BYTE = /[\udc80-\udcff]/u;
 const ESCAPE_BASE = 0xdc00;
+// Holds the UTF-16 form of a short text during one call. A new buffer would cost more than the decoding.
+const scratch = allocateUnits(4096);
+
+// Returns two views of the same memory for `count` UTF-16 code units.
+function allocateUnits(count: number): { readonly units: Uint16Array; readonly encoded: Buffer } {
+  const units = new Uint16Array(count);
+  return { units, encoded: Buffer.from(units.buffer) };
+}
 
 function sequenceLength(codePoint: number): number {
   if (codePoint < 0x800) return codePoint < 0x80 ? 1 : 2;
@@ -34,7 +42,7 @@ function codePointAt(bytes: Buffer, offset: number): number {
 export function textOf(bytes: Buffer): string {
   const text = bytes.toString('utf8');
   if (!text.includes(REPLACEMENT_CHARACTER)) return text;
-  const units = new Uint16Array(bytes.length);
+  const { units, encoded } = bytes.length <= scratch.units.length ? scratch : allocateUnits(bytes.length);
   let count = 0;
   for (let offset = 0; offset < bytes.length;) {
     const codePoint = codePointAt(bytes, offset);
@@ -44,7 +52,7 @@ export function textOf(bytes: Buffer): string {
     } else units[count++] = codePoint < 0 ? ESCAPE_BASE + (bytes[offset] ?? 0) : codePoint;
     offset += codePoint < 0 ? 1 : sequenceLength(codePoint);
   }
-  return Buffer.from(units.buffer, 0, 2 * count).toString('utf16le');
+  return encoded.toString('utf16le', 0, 2 * count);
 }
 
 /** Returns true if the text contains no escaped bytes, and so can be passed to any program or message. */

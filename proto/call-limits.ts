@@ -43,9 +43,11 @@ const PID_LOOKUPS: MessageLimits = { ...MEDIUM, maxRestrictedValues: 1024 };
 const LARGE: MessageLimits = { maxBytes: 16 * MIB, maxValues: 4_000_000 };
 /**
  * The description of one tree, which the home node keeps until the migration or checkpoint ends. A restricted
- * member must fit the same description into a request, for which its connection allows no more than this.
+ * member must fit the same description into a request, for which its connection allows no more than 2 MiB.
+ * The agents encode, decode and examine a description several times without yielding, so a restricted member
+ * gets fewer values than for a listing. That number suffices for 1024 processes and 4096 file locks.
  */
-const TREE: MessageLimits = { ...LARGE, maxRestrictedBytes: 2 * MIB };
+const TREE: MessageLimits = { ...LARGE, maxRestrictedBytes: 2 * MIB, maxRestrictedValues: 120_000 };
 
 /** Caps `maxValues` for untrusted nodes and rootless agents, which can therefore list about 10,000 processes. */
 export const MAX_RESTRICTED_VALUES = 500_000;
@@ -94,7 +96,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   Prepare: limits(LARGE, MEDIUM),
   CheckTarget: limits(LARGE, MEDIUM),
   Transfer: limits(MEDIUM, SMALL),
-  FinishTransfer: limits(LARGE, SMALL),
+  FinishTransfer: limits(TREE, SMALL),
   AwaitPaused: limits(SMALL),
   StillPaused: limits(SMALL),
   Resume: limits(SMALL),
@@ -119,7 +121,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   FileLocks: limits(SMALL, LARGE),
   TransferLocks: limits(LARGE, SMALL),
   TransferSockets: limits(SMALL),
-  CreateSavepoint: limits(LARGE, SMALL),
+  CreateSavepoint: limits(TREE, SMALL),
   ExportFiles: limits(SMALL, MEDIUM),
   FileBarrier: limits(SMALL),
   JobUsage: limits(SMALL),

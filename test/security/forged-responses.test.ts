@@ -200,6 +200,17 @@ test('rejects a request with a million empty entries', async () => {
   });
 });
 
+test('rejects a description of a guest with 130,000 arguments', async () => {
+  const processes = `[0, 1].map(() => ({ pid: ${guest.pid}, args: Array(65_000).fill('a') }))`;
+  await hostile.forge(
+    'Describe',
+    `(reply) => ({ description: { ...reply.description, processes: ${processes} } })`,
+  );
+  const { stderr } = await lab.exec('n1', ['migrate', `${guest.pid}`, 'home']);
+  expect(stderr).toContain('more than 120000 values');
+  await expectAlive(guest);
+});
+
 test('does not read /proc once for each entry of a list that an untrusted node sends', async () => {
   const entries = 19_000;
   const countReads = async (): Promise<number> =>

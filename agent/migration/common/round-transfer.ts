@@ -54,20 +54,27 @@ export async function sendRound(
         else reply(refusalIn(outcome ?? {}));
       },
     );
-  // A target whose disk is full replies in mid-stream and stops reading, so writes must not wait for 'drain'
-  // after the reply.
+  // A target whose disk is full replies in mid-stream and stops reading. The loop must then neither wait for
+  // 'drain' nor read the remaining files, which would never yield to the event loop.
   let isAnswered = false;
   void answered.then(() => (isAnswered = true));
-  const write = async (chunk: ImageChunk): Promise<void> => {
-    if (!isAnswered && !stream.write(chunk))
+  for (const chunk of chunksOfRound(tree, directory, round)) {
+    if (!stream.write(chunk))
       await Promise.race([answered, new Promise((resolve) => stream.once('drain', resolve))]);
-  };
-  await write({ tree, file: '', round });
-  for (const file of imageFiles(directory)) {
-    for (const data of chunksOf(join(directory, file))) await write({ file, data });
+    if (!isAnswered) continue;
+    stream.cancel();
+    return (
+      (await answered) ?? refusal('pre-copy-failed', { error: 'the target replied before the last file' })
+    );
   }
   stream.end({ last: true });
   return answered;
+}
+
+function* chunksOfRound(tree: TreeRef, directory: string, round: number): Generator<ImageChunk> {
+  yield { tree, file: '', round };
+  for (const file of imageFiles(directory))
+    for (const data of chunksOf(join(directory, file))) yield { file, data };
 }
 
 /**
