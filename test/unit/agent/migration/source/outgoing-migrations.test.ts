@@ -12,8 +12,10 @@ const CHILD = ROOT + 1;
 
 test('starts CRIU for the root process of a guest tree, but not for a descendant', () => {
   const isOverridden = jest.fn(() => true); // called just before CRIU starts; true prevents the start
+  const guest = {};
   const agent = {
-    guests: { get: (pid: number) => (pid === ROOT ? {} : undefined) },
+    cgroups: { nameOf: () => `guests/${ROOT}.1` },
+    guests: { get: (pid: number) => (pid === ROOT ? guest : undefined), ofCgroup: () => guest },
     failpoints: { isOverridden },
     peers: { self: { id: 1 } },
     table: { byPid: (pid: number) => ({ pid, outerPid: process.pid, kind: 'guest' }) },

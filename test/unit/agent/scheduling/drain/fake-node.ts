@@ -16,6 +16,7 @@ const HOME = { id: 1, name: 'n1' };
 const SELF = { id: 2, name: 'n2' };
 /** The first PID whose home is the other node. */
 export const GUEST = localRange(HOME.id).low;
+const REGISTERED_GUEST = { record: { pid: GUEST, cpuMsBefore: 0 } };
 
 interface FakeGuest {
   readonly rssBytes: number;
@@ -79,8 +80,8 @@ export class FakeNode {
       },
       cgroups: { nameOf: () => '' },
       guests: {
-        get: (pid: number) => (this.guests.has(pid) ? { record: { cpuMsBefore: 0 } } : undefined),
-        ofCgroup: () => ({ record: { pid: GUEST } }),
+        get: (pid: number) => (this.guests.has(pid) ? REGISTERED_GUEST : undefined),
+        ofCgroup: () => REGISTERED_GUEST,
       },
       remoteTrees: {
         all: () =>
