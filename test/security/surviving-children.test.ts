@@ -1,5 +1,6 @@
 // Tests the guests whose root process has exited while a child still runs. The node keeps such a guest under the
-// root's PID, which is free again, and must not take a later holder of that PID for the guest.
+// root's PID, which is free again, and must not take a later holder of that PID for the guest. The same applies to
+// a task whose krgrun has exited.
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
@@ -77,5 +78,36 @@ test("does not freeze root's ended guest for another user's process with its PID
   } finally {
     await lab.exec('n2', ['pkill', '-fx', 'sleep 60[23]']);
     await Promise.all([impostor.result(), run.result()]);
+  }
+});
+
+test('does not take a later holder of its PID for a task whose connection has outlived krgrun', async () => {
+  const task = `import { defineTask } from 'krg/task';
+    const run = () => { console.log('running'); return new Promise((resolve) => setTimeout(resolve, 600_000)); };
+    export default defineTask({ init: () => 0, run });`;
+  await lab.output('n1', ['sh', '-c', 'mkdir /srv/task; cat >/srv/task/wait.js'], { stdin: task });
+  const krgrun = lab.spawn(
+    'n1',
+    ['sh', '-c', 'echo $$; cd /srv/task; exec krgrun --node n2 --task wait.js'],
+    {
+      cwd: '/',
+    },
+  );
+  const [, pid = ''] = await krgrun.waitForOutput(/^(\d+)\nrunning$/m);
+  const keepSockets = `import ctypes, os, sys
+for fd in range(3, 64): ctypes.CDLL(None).syscall(438, os.pidfd_open(${pid}), fd, 0) # pidfd_getfd
+os.kill(${pid}, 9); sys.stdin.read()`;
+  const thief = lab.spawn('n1', ['python3', '-c', keepSockets]);
+  try {
+    await eventually(
+      () => lab.exec('n1', ['test', '-e', `/proc/${pid}`]),
+      ({ code }) => code === 1,
+    );
+    const listing = withPid(pid, 'sh', '-c', 'krgps -o args= -p $$; true');
+    expect(await lab.output('n1', listing)).toMatch(/^sh -c krgps/);
+  } finally {
+    thief.stdin.end();
+    await thief.result();
+    await krgrun.result();
   }
 });

@@ -85,14 +85,17 @@ export async function checkLocalFiles(
  * arriving tree. Waits briefly, because the record of a tree that has just left or ended is about to be removed.
  */
 export async function whyGuestRecordTaken(
-  guests: Pick<Guests, 'get' | 'hasOtherTree'>,
+  guests: Pick<Guests, 'get' | 'hasOtherTree' | 'removeUnusedCgroup'>,
   { pid, generation }: { readonly pid: number; readonly generation: number },
   { user }: TreeDescription__Output,
 ): Promise<Refusal | undefined> {
+  const isTaken = (): boolean => guests.hasOtherTree(pid, generation, user?.uid ?? 0);
   for (let polls = 0; polls < MAX_PID_POLLS; polls++) {
-    if (!guests.hasOtherTree(pid, generation, user?.uid ?? 0)) return undefined;
+    if (!isTaken()) return undefined;
     await pause(PID_POLL_INTERVAL_MS);
   }
+  guests.removeUnusedCgroup({ pid, generation }); // an earlier removal may have failed
+  if (!isTaken()) return undefined;
   const guest = guests.get(pid);
   const hasRoot = guest !== undefined && guest.record.rootEnded !== true;
   return hasRoot ? refusal('pid-in-use', { pid }) : refusal('pid-held-by-survivors', { pid });

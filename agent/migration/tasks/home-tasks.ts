@@ -49,6 +49,8 @@ const OVERDUE_THRESHOLD_MS = 1000; // A checkpoint normally arrives sooner; a lo
 interface TaskEntry {
   readonly task: HomeTask;
   readonly outerPid: number;
+  /** The start time of krgrun, in clock ticks since boot. */
+  readonly startTicks: number | undefined;
   readonly uid: number;
   readonly file: string;
   readonly args: readonly string[];
@@ -145,7 +147,7 @@ export class HomeTasks {
     if (caller.isOwner === true && readStatus(caller.pid) === undefined)
       return refuse('task-caller-exited', { pid: caller.pid });
     const pid = this.clusterPid(caller.pid);
-    if (this.entries.has(pid)) return refuse('task-already-running', { pid });
+    if (this.find(pid) !== undefined) return refuse('task-already-running', { pid });
     const credentials = this.readCredentials(caller);
     // A rootless agent sends its owner's UID and GID on the cluster's machines, instead of the caller's.
     const { uid, gid } = this.hostContext.peers.self.owner ?? caller;
@@ -168,11 +170,12 @@ export class HomeTasks {
       task,
       started,
       outerPid,
+      startTicks: readStat(outerPid)?.startTicks,
       uid,
       file,
       args: truncateArguments(['krgrun', '--task', start.file, ...args]),
     });
-    task.on('ended', () => this.entries.delete(pid));
+    task.on('ended', () => this.entries.get(pid)?.task === task && this.entries.delete(pid));
     task.on('note', (text) => this.journal.add('note', `${pid} (${file}): ${text}`, { pid }));
     const refusal = await started;
     if (refusal === undefined) return;
@@ -258,14 +261,25 @@ export class HomeTasks {
       .map(([pid, { file }]) => ({ pid, comm: file }));
   }
 
+  // A user can keep the connection open after krgrun has exited. The task then ends as soon as it would be taken
+  // for a later holder of the PID.
+  private find(pid: number): TaskEntry | undefined {
+    const entry = this.entries.get(pid);
+    const holder = entry && readStat(entry.outerPid);
+    if (entry === undefined || holder === undefined || holder.startTicks === entry.startTicks) return entry;
+    this.entries.delete(pid);
+    entry.task.close();
+    return undefined;
+  }
+
   /** Returns the ID of the node that runs the task, or undefined if this node has no task with this PID. */
   nodeOf(pid: number): number | undefined {
-    return this.entries.get(pid)?.task.node;
+    return this.find(pid)?.task.node;
   }
 
   /** Returns the task's total CPU time on all nodes, or undefined if this node has no task with this PID. */
   cpuMsOf(pid: number): number | undefined {
-    return this.entries.get(pid)?.task.cpuMs;
+    return this.find(pid)?.task.cpuMs;
   }
 
   /**
@@ -280,7 +294,7 @@ export class HomeTasks {
 
   /** Returns the PID of the task's krgrun in the agent's namespace, or undefined if there is no such task. */
   outerPid(pid: number): number | undefined {
-    return this.entries.get(pid)?.outerPid;
+    return this.find(pid)?.outerPid;
   }
 
   /**
@@ -289,7 +303,7 @@ export class HomeTasks {
    * @returns a function that removes the listener, or undefined if there is no such task
    */
   onceEnded(pid: number, listener: (status: number | undefined) => void): (() => void) | undefined {
-    const task = this.entries.get(pid)?.task;
+    const task = this.find(pid)?.task;
     task?.once('ended', listener);
     return task === undefined ? undefined : () => void task.off('ended', listener);
   }
@@ -305,7 +319,7 @@ export class HomeTasks {
     reason: string,
     limitRunnable: number,
   ): Promise<MigrateReply> {
-    const entry = this.entries.get(pid);
+    const entry = this.find(pid);
     // krgps lists a task before the task runs, so a request waits for the start.
     if (entry === undefined || (await entry.started) !== undefined)
       return { refusal: toRefusalMessage(refuse('task-not-found', { pid }).error) };
@@ -340,16 +354,16 @@ export class HomeTasks {
 
   /** Returns the task's row for krgps, or undefined if this node has no task with this PID. */
   rowOf(pid: number): Process | undefined {
-    const entry = this.entries.get(pid);
+    const entry = this.find(pid);
     return entry === undefined ? undefined : this.toRow(pid, entry);
   }
 
   /** Returns the krgps rows of the tasks in `pids`, or of all tasks if `pids` is empty. */
   list(pids: readonly number[]): Process[] {
     const wantedPids = new NumberSet(pids);
-    return [...this.entries]
-      .filter(([pid]) => wantedPids.size === 0 || wantedPids.has(pid))
-      .map(([pid, entry]) => this.toRow(pid, entry));
+    return [...this.entries.keys()]
+      .filter((pid) => wantedPids.size === 0 || wantedPids.has(pid))
+      .flatMap((pid) => this.rowOf(pid) ?? []);
   }
 
   private toRow(pid: number, { task, outerPid, uid, file, args }: TaskEntry): Process {

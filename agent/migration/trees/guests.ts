@@ -5,6 +5,7 @@
 // A guest that migrates onward may leave processes behind, such as a daemon. The record of those processes
 // has the negated generation.
 import { EventEmitter } from 'node:events';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Guest, type HelperCheck } from './guest';
 import { describeKill, watchRunning } from './job-kills';
@@ -149,6 +150,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
   /** Registers a guest that is now allowed to run. The record is on disk when the method returns. */
   add(record: GuestRecord, shim: NativeLink): Guest {
     this.recordStore.write(record.pid, record);
+    this.recentKills.delete(`${record.pid}.${record.generation}`); // of an earlier holder of the PID
     const guest = new Guest(record, shim, this.findHelperFailure, {
       isRootRunning: watchRunning(() => Cgroups.pidsInSubtree(this.cgroupOf(record)), record.pid),
       describeKill: (current, status) => describeKill(status, current, current.home === this.nodeId),
@@ -259,12 +261,22 @@ export class Guests extends EventEmitter<GuestsEvents> {
   /**
    * Returns whether processes of an earlier holder of `pid` still run under that PID. A tree that arrives with the
    * PID would then share their record, their cgroup or their shim. The tree's own earlier visits do not count: those
-   * have the same user and lower generations.
+   * have the same user and lower generations. The cgroup of a killed guest counts until it is removed, because the
+   * guest's user can delay the exit of a process, and may hold the cgroup's freezer.
    */
   hasOtherTree(pid: number, generation: number, uid: number): boolean {
     const isOther = ({ record }: EnclosingGuest): boolean =>
       record.pid === pid && (-record.generation >= generation || (record.user?.uid ?? uid) !== uid);
-    return this.guests.has(pid) || [...this.leftBehind.values()].some(isOther);
+    return (
+      this.guests.has(pid) ||
+      [...this.leftBehind.values()].some(isOther) ||
+      existsSync(this.cgroupOf({ pid, generation }))
+    );
+  }
+
+  /** Removes the cgroup of a generation that is not registered as a guest, unless the cgroup has processes. */
+  removeUnusedCgroup(tree: Pick<GuestRecord, 'pid' | 'generation'>): void {
+    if (!this.guests.has(tree.pid) && !Cgroups.isPopulated(this.cgroupOf(tree))) this.removeCgroup(tree);
   }
 
   /**
