@@ -52,6 +52,9 @@ const TREE: MessageLimits = { ...LARGE, maxRestrictedBytes: 2 * MIB, maxRestrict
 /** Caps `maxValues` for untrusted nodes and rootless agents, which can therefore list about 10,000 processes. */
 export const MAX_RESTRICTED_VALUES = 500_000;
 
+/** A string of such a sender counts as this many more values if the string is not printable ASCII. */
+export const UNUSUAL_TEXT_VALUES = 9;
+
 const limits = (request: MessageLimits, response = request): CallLimits => ({ request, response });
 const openEnded = (request: MessageLimits, response = request): CallLimits => ({
   ...limits(request, response),

@@ -21,11 +21,18 @@ class TooManyValues extends Error {}
  * element of a list counts as one value. Each nested message also counts once per declared field, because the
  * decoder fills in the defaults. The scan stops at the limit, so its own cost is bounded too.
  *
+ * @param unusualTextValues the additional count for each string that has a byte outside printable ASCII. Decoding
+ *   and masking such a string costs several times as much as a plain string.
  * @returns a description of the problem, or undefined if the message may be decoded
  */
-export function scanMessage(type: Type, bytes: Uint8Array, maxValues: number): string | undefined {
+export function scanMessage(
+  type: Type,
+  bytes: Uint8Array,
+  maxValues: number,
+  unusualTextValues = 0,
+): string | undefined {
   try {
-    new Scanner(bytes, maxValues).message(type, bytes.length);
+    new Scanner(bytes, maxValues, unusualTextValues).message(type, bytes.length);
     return undefined;
   } catch (error) {
     return error instanceof TooManyValues
@@ -40,8 +47,9 @@ class Scanner {
   private readonly reader: BufferReader;
 
   constructor(
-    bytes: Uint8Array,
+    private readonly bytes: Uint8Array,
     private valuesLeft: number,
+    private readonly unusualTextValues: number,
   ) {
     this.reader = new BufferReader(bytes);
   }
@@ -65,8 +73,16 @@ class Scanner {
     if (isPacked) this.repeatFor(this.reader.uint32(), () => this.number(scalar));
     else if (wireType !== expected) throw new Error(`${field.name} has the wrong wire type`);
     else if (nested !== undefined) this.message(nested, this.reader.uint32());
+    else if (scalar === 'string') this.text(this.reader.uint32());
     else if (wireType === LENGTH_DELIMITED) this.reader.skip(this.reader.uint32());
     else this.number(scalar);
+  }
+
+  private text(length: number): void {
+    const start = this.reader.pos;
+    this.reader.skip(length);
+    if (this.unusualTextValues > 0 && !isPrintableAscii(this.bytes, start, start + length))
+      this.count(this.unusualTextValues);
   }
 
   private number(scalar: string): void {
@@ -87,6 +103,14 @@ class Scanner {
     this.valuesLeft -= values;
     if (this.valuesLeft < 0) throw new TooManyValues();
   }
+}
+
+function isPrintableAscii(bytes: Uint8Array, start: number, end: number): boolean {
+  for (let offset = start; offset < end; offset++) {
+    const byte = bytes[offset] ?? 0;
+    if (byte < 0x20 || byte > 0x7e) return false;
+  }
+  return true;
 }
 
 // On the wire, each entry of a map is a message with the key as field 1 and the value as field 2.

@@ -211,6 +211,14 @@ test('rejects a description of a guest with 130,000 arguments', async () => {
   await expectAlive(guest);
 });
 
+test('rejects a request with 40,000 strings that are costly to decode', async () => {
+  expect(
+    await hostile.call(1, 'TransferLocks', `{ locks: Array(20_000).fill({ kind: '\\x01', path: '\\x01' }) }`),
+  ).toEqual({
+    error: { code: INVALID_ARGUMENT, details: 'TransferLocks: the message has more than 500000 values' },
+  });
+});
+
 test('does not read /proc once for each entry of a list that an untrusted node sends', async () => {
   const entries = 19_000;
   const countReads = async (): Promise<number> =>

@@ -143,7 +143,7 @@ test('keeps only a small record of a returning tree, whatever the node reports',
   );
   expect(await returnHome()).toMatch(refusalText('tainted-record-too-large'));
   await lie(
-    `(description) => ({ ...description, code: Array(60_000).fill(1000), openDirectories: Array(60_000).fill('abc') })`,
+    `(description) => ({ ...description, code: Array(50_000).fill(1000), openDirectories: Array(50_000).fill('abc') })`,
   );
   expect(await returnHome()).toBe('migrated');
   expect(

@@ -37,6 +37,7 @@ import {
 import {
   CALL_LIMITS,
   MAX_RESTRICTED_VALUES,
+  UNUSUAL_TEXT_VALUES,
   type CallLimits,
   type MessageLimits,
 } from '../../../proto/call-limits';
@@ -141,7 +142,7 @@ export function decodeMessage(
   const byteLimit = isRestricted(sender) ? maxRestrictedBytes : maxBytes;
   if (bytes.length > byteLimit) return { problem: `the message has more than ${byteLimit} bytes` };
   const valueLimit = isRestricted(sender) ? Math.min(maxValues, maxRestrictedValues) : maxValues;
-  const wireProblem = scanMessage(type, bytes, valueLimit);
+  const wireProblem = scanMessage(type, bytes, valueLimit, isRestricted(sender) ? UNUSUAL_TEXT_VALUES : 0);
   if (wireProblem !== undefined) return { problem: wireProblem };
   try {
     const message = deserialize(bytes);
