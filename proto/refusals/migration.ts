@@ -377,7 +377,7 @@ export const MIGRATION_REFUSALS = {
     kind: 'busy',
     message: ({ pid }: { pid: number }) => `children of an earlier process with PID ${pid} still run there`,
     summary: "An earlier holder of the tree's PID has left processes on the target.",
-    remedy: 'Choose another node, or start the program again.',
+    remedy: 'Choose another node, or retry after those processes have ended.',
   },
   'criu-too-old': {
     kind: 'cannot-move',

@@ -140,6 +140,17 @@ test("attributes an untrusted node's log entries to that node", async () => {
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(/ n2 .*forged/);
 });
 
+test('rejects a description of a guest with 130,000 arguments', async () => {
+  const processes = `[0, 1].map(() => ({ pid: ${guest.pid}, args: Array(65_000).fill('a') }))`;
+  await hostile.forge(
+    'Describe',
+    `(reply) => ({ description: { ...reply.description, processes: ${processes} } })`,
+  );
+  const { stderr } = await lab.exec('n1', ['migrate', `${guest.pid}`, 'home']);
+  expect(stderr).toContain('more than 120000 values');
+  await expectAlive(guest);
+});
+
 test('queues only a bounded amount of relayed data for a stopped deputy, and recovers afterwards', async () => {
   const before = await agentRssKib();
   await lab.output('n1', ['kill', '-STOP', `${guest.pid}`]);
@@ -198,17 +209,6 @@ test('rejects a request with a million empty entries', async () => {
   expect(await hostile.call(1, 'Gossip', 'Buffer.alloc(2e6, Buffer.of(0x22, 0))')).toEqual({
     error: { code: INVALID_ARGUMENT, details: 'Gossip: the message has more than 100000 values' },
   });
-});
-
-test('rejects a description of a guest with 130,000 arguments', async () => {
-  const processes = `[0, 1].map(() => ({ pid: ${guest.pid}, args: Array(65_000).fill('a') }))`;
-  await hostile.forge(
-    'Describe',
-    `(reply) => ({ description: { ...reply.description, processes: ${processes} } })`,
-  );
-  const { stderr } = await lab.exec('n1', ['migrate', `${guest.pid}`, 'home']);
-  expect(stderr).toContain('more than 120000 values');
-  await expectAlive(guest);
 });
 
 test('rejects a request with 40,000 strings that are costly to decode', async () => {

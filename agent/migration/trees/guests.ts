@@ -5,7 +5,6 @@
 // A guest that migrates onward may leave processes behind, such as a daemon. The record of those processes
 // has the negated generation.
 import { EventEmitter } from 'node:events';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Guest, type HelperCheck } from './guest';
 import { describeKill, watchRunning } from './job-kills';
@@ -270,7 +269,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     return (
       this.guests.has(pid) ||
       [...this.leftBehind.values()].some(isOther) ||
-      existsSync(this.cgroupOf({ pid, generation }))
+      Cgroups.exists(this.cgroupOf({ pid, generation }))
     );
   }
 
