@@ -1,5 +1,5 @@
 // Tests root's guests that give up privileges. Their file server and network proxy run as root on the home
-// node, and must not lend root's credentials to such a process.
+// node, and must not act with root's credentials for such a process.
 import { ATTACKER } from '../helpers/attacker';
 import { startLab, type Lab } from '../helpers/lab';
 
