@@ -17,6 +17,7 @@ const AS_USER = setprivFor(ATTACKER).join(' ');
 const TASK = '/srv/task.mjs';
 const OPEN_TASK = '/var/tmp/task.mjs'; // Landlock hides /srv
 const REPLY = '/var/tmp/reply';
+const GO = '/var/tmp/go';
 const FIRST_SUBORDINATE = 300_000;
 
 let lab: Lab;
@@ -158,34 +159,54 @@ while not os.path.exists("/var/tmp/escaped"):
     expect(stdout).toBe('4\nconfined\n'); // 4: a filter other than krgrun's
   });
 
-  test('cannot use a connection whose PID now belongs to an unconfined process', async () => {
-    // krg-listener is stopped, so that it accepts the connection only after the PID has been reused.
-    const client = `
-import os, socket, sys
+  describe('cannot use a connection whose PID now belongs to an unconfined process', () => {
+    /** A confined client whose child keeps the connection, and sends a request once `GO` exists. */
+    const connectAndExit = (beforeExit: string): string => `${AS_USER} ${CONFINE} landlock python3 -c '
+import os, socket, time
 agent = socket.socket(socket.AF_UNIX)
 agent.connect("/run/krg/view.sock")
 if os.fork() > 0:
-    print(os.getpid(), flush=True)
+    ${beforeExit}
+    print(open("/proc/self/stat").read(), end="", flush=True)
     os._exit(0)
 os.dup2(os.open("${REPLY}", os.O_WRONLY | os.O_CREAT), 1)
+while not os.path.exists("${GO}"): time.sleep(0.02)
 agent.sendall(${viewRequest('environ')})
 agent.settimeout(20)
-print(agent.recv(64, socket.MSG_WAITALL) + agent.recv(4096))`;
-    const reuse = `
+print(agent.recv(64, socket.MSG_WAITALL) + agent.recv(4096))'`;
+    const TAKE_PID = `python3 -c '
 import ctypes, os, struct, sys, time
 pid = ctypes.c_int(int(sys.argv[1]))
 arguments = struct.pack("11Q", 0, 0, 0, 0, 17, 0, 0, 0, ctypes.addressof(pid), 1, 0)
 child = ctypes.CDLL(None).syscall(435, arguments, len(arguments)) # clone3 with set_tid
 assert child >= 0
 if child == 0:
-    os.setgid(${ATTACKER}); os.setuid(${ATTACKER}); os.closerange(0, 3); time.sleep(30)`;
-    await shell(`listeners=$(pgrep -x krg-listener); kill -STOP $listeners
-      pid=$(${AS_USER} ${CONFINE} landlock python3 -c '${client}'); python3 -c '${reuse}' $pid; kill -CONT $listeners`);
-    const reply = await eventually(
-      async () => (await shell(`cat ${REPLY}`)).stdout,
-      (text) => text !== '',
-    );
-    expect(reply).toContain('the process that opened the connection has exited');
+    os.setgid(${ATTACKER}); os.setuid(${ATTACKER}); os.closerange(0, 3); time.sleep(30)'`;
+
+    async function replyAfter(script: string): Promise<string> {
+      const line = `set -e; rm -f ${REPLY} ${GO}; ${script}; touch ${GO}`;
+      expect(await shell(line)).toMatchObject({ code: 0, stderr: '' });
+      return eventually(
+        async () => (await shell(`cat ${REPLY}`)).stdout,
+        (text) => text !== '',
+      );
+    }
+
+    test('before krg-listener has accepted the connection', async () => {
+      const reply = await replyAfter(`listeners=$(pgrep -x krg-listener); kill -STOP $listeners
+        stat=$(${connectAndExit('pass')}); ${TAKE_PID} \${stat%% *}; kill -CONT $listeners`);
+      expect(reply).toContain('the process that opened the connection has exited');
+    });
+
+    // The real race needs thousands of threads, so a mount gives the later holder the client's start time.
+    test('that started in the same clock tick as the client', async () => {
+      // The agent greets a gRPC client, and has admitted the earlier connection by the second greeting.
+      const awaitAdmission =
+        'for _ in range(2): other = socket.socket(socket.AF_UNIX); other.connect("/run/krg/krgd.sock"); other.recv(1)';
+      const reply = await replyAfter(`stat=$(${connectAndExit(awaitAdmission)}); pid=\${stat%% *}
+        ${TAKE_PID} $pid; echo "$stat" >/var/tmp/stat; mount --bind /var/tmp/stat /proc/$pid/stat`);
+      expect(reply).toContain('the process that opened the connection has exited');
+    });
   });
 
   test.each([

@@ -3,7 +3,7 @@
 // boundaries in a pipe, the process of a pidfd, and kinds of files that CRIU would restore wrongly.
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
-import { O_PATH } from '../../platform/criu/image-root-opened';
+import { O_PATH } from '../../platform/linux/open-flags';
 import { listTasks, MAX_WATCHED, readStat, type Mount, type ProcFd } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';

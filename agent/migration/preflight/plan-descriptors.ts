@@ -15,6 +15,7 @@ import {
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import { fileLockReason, unsupportedObjectReason } from './unsupported';
 import { refusal, type Refusal } from '../../../proto/errors';
+import { O_ACCMODE } from '../../platform/linux/open-flags';
 
 /**
  * Facts about the tree's surroundings that affect the plan: other processes' descriptors, socket peers and
@@ -83,7 +84,6 @@ export interface DescriptorPlan {
 }
 
 const { O_APPEND, O_NONBLOCK, S_IFBLK, S_IFCHR, S_IFIFO, S_IFMT, S_IFREG } = constants;
-const O_ACCMODE = 3; // missing from Node's fs.constants
 const SUPPORTED_ANON_INODES =
   /^anon_inode:(\[eventpoll\]|\[eventfd\]|\[timerfd\]|\[signalfd\]|inotify|\[inotify\]|\[pidfd\])$/;
 const HARMLESS_DEVICES = new Set([

@@ -2,7 +2,7 @@
 // denied a file that root opened and passed down; krg calls such a file a restricted file.
 import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
-import { O_PATH } from '../../platform/criu/image-root-opened';
+import { O_PATH } from '../../platform/linux/open-flags';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { ProcessFd } from '../../platform/native/channel';
 import type { UserFiles } from '../../platform/native/user-files';

@@ -4,7 +4,7 @@
 import { constants } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Refusal } from '../../../proto/errors';
-import { O_PATH } from '../../platform/criu/image-root-opened';
+import { O_PATH } from '../../platform/linux/open-flags';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { mayOpen, restrictedFileRefusal } from './file-identity';

@@ -11,8 +11,8 @@ import { constants } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import type { ProcessFd } from '../../platform/native/channel';
+import { O_CLOEXEC } from '../../platform/linux/open-flags';
 
-const O_CLOEXEC = 0o2000000; // missing from Node's fs.constants
 const FINGERPRINT_LENGTH = 16;
 
 /** A process whose stack holds the statuses of two directories, as in a recursive copy. */

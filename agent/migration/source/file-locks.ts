@@ -24,6 +24,7 @@ import type { AgentContext } from '../../context';
 import { foreignSandboxOf, hasHomeFiles, sandboxRefOf } from '../trees/tree-sandbox';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { anyUserRef, processRefs } from '../../platform/linux/proc/process-ref';
+import { O_ACCMODE } from '../../platform/linux/open-flags';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'files' | 'guests' | 'homeLocks' | 'peers' | 'table'>;
 
@@ -45,7 +46,6 @@ const MAX_JITTER_MS = 4;
 const UNSERVED_LINK = /^(pipe:|socket:|anon_inode:|\/dev\/(null|pts\/\d+)$)/;
 const MAX_SCANNED_PROCESSES = 4; // bounds the reads of /proc during the freeze
 const { O_RDONLY, O_WRONLY } = constants;
-const O_ACCMODE = 3; // missing from Node's `constants`
 
 /** A lock that a tree must release before the tree can migrate. */
 interface BlockingLock {

@@ -15,7 +15,7 @@ import {
   type Access,
   type SecurityContext,
 } from '../../platform/linux/proc/confinement';
-import { readStat } from '../../platform/linux/proc/proc';
+import { readStartTicksOf } from '../../platform/linux/proc/process-ref';
 import { hasDetachedRoot } from '../../platform/linux/proc/read-text';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { probeCgroup, probeConfinement, type ProbeResult } from '../../platform/native/confinement-probe';
@@ -102,7 +102,7 @@ export class CallerCheck {
 
   /** Returns why the agent must not grant `access` to a process, or undefined if the process is unconfined. */
   async whyConfined(peer: Peer, access: Access): Promise<Refusal | undefined> {
-    const { pid, startTicks } = peer;
+    const { pid, startTicks, procInode } = peer;
     if (pid === 0)
       return admitsOutsideCallers(this.agent.config.paths.run)
         ? undefined
@@ -114,7 +114,7 @@ export class CallerCheck {
       (await this.whyLabeled(peer)) ??
       (await this.probe(peer, context, access));
     // Checked last, because only then has the PID denoted the same process throughout.
-    return readStat(pid)?.startTicks === startTicks ? reason : exited();
+    return readStartTicksOf(pid, procInode) === startTicks ? reason : exited();
   }
 
   /**
@@ -178,7 +178,7 @@ export class CallerCheck {
   // A privileged process can enter a Landlock domain without no_new_privs, so every caller is probed, unless
   // the request is only for public data or for a place in the queue. Seccomp cannot hide data by its name, so it matters only for control.
   private async probe(
-    { pid, startTicks }: Peer,
+    { pid, startTicks, procInode }: Peer,
     context: SecurityContext,
     access: Access,
   ): Promise<Refusal | undefined> {
@@ -189,7 +189,7 @@ export class CallerCheck {
     const results = await Promise.all([
       ...(this.hasVerifiedFilter(pid, context)
         ? []
-        : [probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks }, scope)]),
+        : [probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks, procInode }, scope)]),
       ...(access === 'control' ? [probeCgroup(this.agent, pid)] : []),
     ]);
     return firstRefusal(results);

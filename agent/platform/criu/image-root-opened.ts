@@ -15,6 +15,7 @@ import {
   readImage,
 } from './image-format';
 import { NumberSet } from '../../../proto/number-set';
+import { O_ACCMODE, O_PATH } from '../linux/open-flags';
 
 const FILES = 'files.img';
 const FILE_REG = 3; // file_entry of images/fdinfo.proto
@@ -24,9 +25,6 @@ const REMAPPED_FILE = 1;
 // Flags of a file that CRIU itself opened for the dump, such as the working directory. A file that the
 // program opened always has O_LARGEFILE.
 const OPENED_BY_CRIU = 0;
-/** The flag of open(2) that Node.js's `fs.constants` lacks. */
-export const O_PATH = 0o10000000;
-const O_ACCMODE = 3;
 
 /** The bits of a mask that says what a descriptor permits. */
 export const ACCESS = { read: 1, write: 2 } as const;

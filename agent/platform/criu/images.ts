@@ -19,6 +19,7 @@ import {
   withFields,
   readImage,
 } from './image-format';
+import { O_ACCMODE } from '../linux/open-flags';
 
 const TTY_INFO = 'tty-info.img';
 const FILES = 'files.img';
@@ -34,7 +35,6 @@ const FILE_UNIX_SOCKET = 16;
 const SOCKET = { name: 11, directory: 14, isDeleted: 15 } as const; // unix_sk_entry of images/sk-unix.proto
 const REMAPS = 'remap-fpath.img'; // lists the deleted open files
 const REMAPPED = 1;
-const O_ACCMODE = 3;
 const O_RDWR = 2;
 const O_APPEND = 0o2000;
 const FIELD_SID = 6; // tty_info_entry of CRIU's images/tty.proto

@@ -24,12 +24,14 @@ const FINDINGS: ReadonlyMap<number | null, string> = new Map([
 export interface ProcessIdentity {
   readonly outerPid: number;
   readonly startTicks: number;
+  /** The inode number of /proc/PID, which also distinguishes holders that started in the same clock tick. */
+  readonly procInode?: number;
 }
 
 /** `confinement` is undefined if the helper found none. `error` says why the helper could not tell. */
 export type ProbeResult = { readonly confinement: string | undefined } | { readonly error: string };
 
-const running = new Map<number, { readonly args: string; readonly result: Promise<ProbeResult> }>();
+const running = new Map<number, { readonly key: string; readonly result: Promise<ProbeResult> }>();
 const knownLandlocked = new Map<number, number>();
 /** Recent results by the cgroup's inode number, which the kernel never reuses. */
 const cgroupResults = new Map<bigint, Promise<ProbeResult>>();
@@ -58,10 +60,11 @@ export async function probeConfinement(
   scope: 'landlock' | 'all' | 'guest',
   tids: readonly number[] = [process.outerPid],
 ): Promise<ProbeResult> {
-  const { outerPid, startTicks } = process;
+  const { outerPid, startTicks, procInode } = process;
   const args = [scope, ...tids.map(String)];
+  const key = [startTicks, procInode, ...args].join(' ');
   for (let other = running.get(outerPid); other !== undefined; other = running.get(outerPid)) {
-    if (other.args === `${startTicks} ${args.join(' ')}`) return other.result;
+    if (other.key === key) return other.result;
     await other.result;
   }
   const result = runHelper(nativeDirectory, args).then((found) => {
@@ -69,7 +72,7 @@ export async function probeConfinement(
     if ('confinement' in found && found.confinement === LANDLOCK) rememberLandlocked(process);
     return found;
   });
-  running.set(outerPid, { args: `${startTicks} ${args.join(' ')}`, result });
+  running.set(outerPid, { key, result });
   return result;
 }
 

@@ -25,11 +25,13 @@ export function isRootPeer({ uid, gid }: Caller): boolean {
 
 /** A peer as krg-listener reports it. */
 export interface Peer extends Caller {
-  /**
-   * The start time of the connecting process in clock ticks, to detect a reused PID. -1 if the process had
-   * already exited.
-   */
+  /** The start time of the connecting process in clock ticks. -1 if the process had already exited. */
   readonly startTicks: number;
+  /**
+   * The inode number of the process's directory in /proc, to detect a reused PID. The start time is not enough,
+   * because a user can arrange that another process gets the PID within the same tick.
+   */
+  readonly procInode: number;
 }
 
 /** The caller behind a connection to one of the agent's sockets (agent/migration/trees/caller-check.ts). */

@@ -6,7 +6,7 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { ConnectionCounter, type LocalCaller, type Peer } from './peer-credentials';
 import { captureStderr, spawn } from '../linux/child-process';
-import { readStartTicksOf } from '../linux/proc/process-ref';
+import { pinProcInode, readStartTicksOf } from '../linux/proc/process-ref';
 import type { Logger } from '../daemon/log';
 import { decodeControl, type PassedConnection } from './control';
 import { FRAME } from './frames';
@@ -89,8 +89,9 @@ export class SocketListener {
 
   private admit({ socket: number, uid, gid, pid, procInode }: PassedConnection, socket: Socket): void {
     const caller = unlessOutOfDescriptors(() => {
+      socket.once('close', pinProcInode(pid));
       const startTicks = readStartTicksOf(pid, procInode) ?? -1;
-      return this.identify({ uid, gid, pid, startTicks });
+      return this.identify({ uid, gid, pid, startTicks, procInode });
     });
     if (caller === undefined) return void socket.destroy();
     const user = { uid: caller.limitsUid };

@@ -34,6 +34,7 @@ import { applyUntrustedRestrictions, untrustedTargetRefusal } from '../../cluste
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { formatVisibleGpus } from '../../platform/linux/gpus';
 import { readFileCredentials, readProcLink, readStat, readStatus } from '../../platform/linux/proc/proc';
+import { readProcInode } from '../../platform/linux/proc/process-ref';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { catchRefusal, failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
@@ -280,7 +281,9 @@ export class RunServer {
     if (process === undefined || !isOwnedByCaller(process, caller) || !sharePidNamespace(process, helper))
       return answerOf(refuse('unregistered-process-not-found', { pid }).error);
     // The program may have confined itself since krgrun forked the helper.
-    const program = { ...caller, pid: process.outerPid, startTicks: process.stat.startTicks };
+    const { outerPid, stat } = process;
+    const procInode = readProcInode(outerPid) ?? 0;
+    const program = { ...caller, pid: outerPid, startTicks: stat.startTicks, procInode };
     const filtered =
       hasClaimedFilter(this.agent, runRequest, process) &&
       (await this.callers.whyConfined(program, 'control')) === undefined;

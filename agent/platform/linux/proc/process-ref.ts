@@ -3,10 +3,11 @@
 // reference therefore includes the start time and the user, and root verifies both after each acquisition.
 // native/lib/process-handle.h is the counterpart for the helpers.
 import { readLockedFile } from './exec-locked-entries';
-import { lstatSync } from 'node:fs';
+import { closeSync, lstatSync, openSync } from 'node:fs';
 import { ownerUid, type Owner } from '../../../../proto';
 import { treeUser } from './credentials';
 import { attempt, isNonDumpable, PF_EXITING, readStat, readStatusText } from './proc';
+import { O_PATH } from '../open-flags';
 
 /** The bit of `ProcStat.flags` that marks a thread with a fatal signal, even during the core dump. */
 const PF_SIGNALED = 0x00000400;
@@ -57,10 +58,24 @@ export function identifyProcesses(outerPids: readonly number[]): StartedProcess[
   });
 }
 
+/** Returns the inode number of /proc/PID, or undefined if no process has the PID. */
+export function readProcInode(outerPid: number): number | undefined {
+  return attempt(() => lstatSync(`/proc/${outerPid}`).ino);
+}
+
+/**
+ * Keeps the inode number of /proc/PID stable until the returned function is called. Otherwise the kernel may
+ * evict the inode, and give the same process another number. Throws only if no descriptor is free.
+ */
+export function pinProcInode(outerPid: number): () => void {
+  const directory = attempt(() => openSync(`/proc/${outerPid}`, O_PATH));
+  return () => directory === undefined || closeSync(directory);
+}
+
 /** Returns the start time of the process whose /proc/PID has the given inode, or undefined if it has exited. */
 export function readStartTicksOf(outerPid: number, procInode: number): number | undefined {
   const startTicks = readStat(outerPid)?.startTicks;
-  return attempt(() => lstatSync(`/proc/${outerPid}`).ino) === procInode ? startTicks : undefined;
+  return readProcInode(outerPid) === procInode ? startTicks : undefined;
 }
 
 /** Returns whether a process has exited, or is exiting. */
