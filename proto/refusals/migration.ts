@@ -135,6 +135,13 @@ export const MIGRATION_REFUSALS = {
     summary: 'Untrusted nodes get no connections to programs on the home node, such as D-Bus.',
     remedy: 'Choose a trusted node, or retry after the program closes the connection.',
   },
+  'too-large-for-untrusted-node': {
+    kind: 'cannot-move',
+    message: ({ node, cause }: { node: string; cause: string }) =>
+      `the process tree has so many processes, files or locks that the untrusted node ${node} could not send its description back (${cause})`,
+    summary: 'The tree could not leave the untrusted node again, because its description is too large.',
+    remedy: 'Choose a trusted node.',
+  },
   'home-network-unavailable': {
     kind: 'cannot-move',
     message: ({ socket, node }: { socket: string; node: string }) =>

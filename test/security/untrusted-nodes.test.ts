@@ -148,6 +148,18 @@ test("refuses a process that holds one of the home node's ports", async () => {
   run.kill();
 });
 
+test('refuses a tree whose description is too large for the return from the untrusted node', async () => {
+  // The paths of the open files add up to 2.3 MB.
+  const program = `import os, sys, tempfile
+os.chdir(tempfile.mkdtemp()); folder = os.path.join(*["d" * 250] * 15); os.makedirs(folder)
+files = [os.open(f"{folder}/{number}", os.O_RDWR | os.O_CREAT) for number in range(600)]
+print(os.getpid(), flush=True); sys.stdin.read()`;
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', program], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+)\n/))[1]);
+  expect(await migrationRefusal(pid, 'n2')).toMatch(refusalText('too-large-for-untrusted-node', 'n2'));
+  run.kill();
+});
+
 test('accepts incremental checkpoints from the untrusted node, but does not restart them unconfined', async () => {
   const { run, pid } = await start('n1', ATTACKER);
   await migrateTo(lab, pid, 'n2');

@@ -131,18 +131,9 @@ export function decodeMessage(
   bytes: Buffer,
   sender: Sender,
 ): Decoded {
-  const {
-    type,
-    deserialize,
-    maxBytes,
-    maxValues,
-    maxRestrictedBytes = maxBytes,
-    maxRestrictedValues = MAX_RESTRICTED_VALUES,
-  } = schemaOf(path)[direction];
-  const byteLimit = isRestricted(sender) ? maxRestrictedBytes : maxBytes;
-  if (bytes.length > byteLimit) return { problem: `the message has more than ${byteLimit} bytes` };
-  const valueLimit = isRestricted(sender) ? Math.min(maxValues, maxRestrictedValues) : maxValues;
-  const wireProblem = scanMessage(type, bytes, valueLimit, isRestricted(sender) ? UNUSUAL_TEXT_VALUES : 0);
+  const schema = schemaOf(path)[direction];
+  const { type, deserialize } = schema;
+  const wireProblem = checkLimits(schema, bytes, isRestricted(sender));
   if (wireProblem !== undefined) return { problem: wireProblem };
   try {
     const message = deserialize(bytes);
@@ -153,6 +144,25 @@ export function decodeMessage(
   } catch (error) {
     return { problem: `the message is malformed: ${(error as Error).message}` };
   }
+}
+
+/**
+ * Returns the limit that a response would exceed if a restricted member sent it, or undefined if the response fits.
+ *
+ * @param path the call, such as /krg.Peer/Describe
+ */
+export function whyTooLargeIfRestricted(path: string, response: unknown): string | undefined {
+  const schema = schemaOf(path);
+  return checkLimits(schema.response, schema.serializeResponse(response), true);
+}
+
+function checkLimits(schema: MessageSchema, bytes: Buffer, isSenderRestricted: boolean): string | undefined {
+  const { type, maxBytes, maxValues } = schema;
+  const { maxRestrictedBytes = maxBytes, maxRestrictedValues = MAX_RESTRICTED_VALUES } = schema;
+  const byteLimit = isSenderRestricted ? maxRestrictedBytes : maxBytes;
+  if (bytes.length > byteLimit) return `the message has more than ${byteLimit} bytes`;
+  const valueLimit = isSenderRestricted ? Math.min(maxValues, maxRestrictedValues) : maxValues;
+  return scanMessage(type, bytes, valueLimit, isSenderRestricted ? UNUSUAL_TEXT_VALUES : 0);
 }
 
 const keepRaw = (bytes: Buffer): Buffer => bytes;

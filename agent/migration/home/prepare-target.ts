@@ -12,6 +12,7 @@ import type {
 } from '../../../proto';
 import { containsJob } from '../../../proto/capability-cgroup';
 import { cannotMigrate, decodeRefusal, refusal, RefusalError, withContext } from '../../../proto/errors';
+import { whyTooLargeIfRestricted } from '../../cluster/rpc/gate';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import { unwrapReply } from '../../cluster/rpc/peer-client';
@@ -157,15 +158,13 @@ async function assertTrustRules(
     throw new RefusalError(refusal('source-untrusted', { source: peers.name(source), node: target.name }));
   const hasOptIn =
     target.isUntrusted === true && (await isOptedIn(config.untrusted.users, subject, description));
+  const goesToUntrusted = target.isUntrusted === true && target.id !== peers.self.id;
   const rejection =
     untrustedTargetRefusal(
       peers,
       target,
       user === 'root' ? { kind: 'root' } : { kind: 'user', pid, hasOptIn },
-    ) ??
-    (subject.taint !== undefined || (target.isUntrusted === true && target.id !== peers.self.id)
-      ? (whyNotConfinable(target, subject, description) ?? whyStillConnected(target, subject, description))
-      : undefined);
+    ) ?? whyNotRestrictable(target, subject, description, goesToUntrusted);
   if (rejection !== undefined) throw new RefusalError(rejection);
 }
 
@@ -198,6 +197,21 @@ async function isOptedIn(
     : choice === 'opted-in';
 }
 
+// Applies the rules for a tree that is tainted, or is about to be.
+function whyNotRestrictable(
+  target: ClusterNode,
+  subject: MigrationSubject,
+  description: PrepareRequest['description'],
+  goesToUntrusted: boolean,
+): Refusal | undefined {
+  if (subject.taint === undefined && !goesToUntrusted) return undefined;
+  return (
+    whyNotConfinable(target, subject, description) ??
+    whyStillConnected(target, subject, description) ??
+    (goesToUntrusted ? whyTooLargeToReturn(target, description) : undefined)
+  );
+}
+
 // Returns why a tree that is tainted, or is about to be, cannot have a restricted sandbox. A tree with
 // `sandbox` uses the files of another home node, which has not agreed to export its files.
 function whyNotConfinable(
@@ -218,6 +232,15 @@ function whyStillConnected(
   description: PrepareRequest['description'],
 ): Refusal | undefined {
   return taint === undefined ? localConnectionRefusal(description ?? {}, node) : undefined;
+}
+
+// The untrusted node must describe the tree before the tree can leave, within the limits for its messages.
+function whyTooLargeToReturn(
+  { name: node }: ClusterNode,
+  description: PrepareRequest['description'],
+): Refusal | undefined {
+  const cause = whyTooLargeIfRestricted('/krg.Peer/Describe', { description });
+  return cause === undefined ? undefined : refusal('too-large-for-untrusted-node', { node, cause });
 }
 
 function filesInUse({ description }: PrepareRequest): NonNullable<TreeDescription['files']> {
