@@ -41,11 +41,10 @@ const UNPRIVILEGED =
   /^test\/integration\/(rootless-[^/]*|tasks|task-restart|netboot-file-server|closed-stdout)[.]test[.]ts$/;
 /**
  * Nothing else may run at the same time as these tests, because they measure how CPU time is distributed,
- * keep all CPUs busy, compile the sanitized build, need one of the kernel's few slots for a BPF hook, or
- * block other readers of /proc.
+ * keep all CPUs busy, need one of the kernel's few slots for a BPF hook, or block other readers of /proc.
  */
 const ALONE =
-  /^test\/(cluster\/.*\/(balancing|distant-fork|latency|agent-priority|directory-locks|soak|tasks-balance)|security\/(fuzz-corpus|lingering-proc-reads|locked-last-close|stalled-exec))[.]test[.]ts$/;
+  /^test\/(cluster\/.*\/(balancing|distant-fork|latency|agent-priority|directory-locks|soak|tasks-balance)|security\/(lingering-proc-reads|locked-last-close|stalled-exec))[.]test[.]ts$/;
 
 /**
  * The tests that the full tier runs a second time, with the sanitized build of the C programs: the integration

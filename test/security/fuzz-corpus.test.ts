@@ -2,14 +2,14 @@
 // AddressSanitizer and UndefinedBehaviorSanitizer. See docs/development/fuzzing.md.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fuzzTargets, storedInputs } from '../fuzz/corpus';
 
 const ROOT = join(__dirname, '../..');
 
+// One compiler at a time, because other test files run concurrently.
 beforeAll(() => {
-  execFileSync('make', ['-s', `-j${availableParallelism()}`, '-C', join(ROOT, 'native'), 'sanitized']);
+  execFileSync('make', ['-s', '-C', join(ROOT, 'native'), 'sanitized']);
 }, 900_000);
 
 test('the sanitized build has every library of the normal build', () => {
