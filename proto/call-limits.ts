@@ -45,7 +45,7 @@ const LARGE: MessageLimits = { maxBytes: 16 * MIB, maxValues: 4_000_000 };
  * The description of one tree, which the home node keeps until the migration or checkpoint ends. A restricted
  * member must fit the same description into a request, for which its connection allows no more than 2 MiB.
  * The agents encode, decode and examine a description several times without yielding, so a restricted member
- * gets fewer values than for a listing. That number suffices for 1024 processes and 4096 file locks.
+ * gets fewer values than for a listing. A tree with a larger description is not sent to an untrusted node.
  */
 const TREE: MessageLimits = { ...LARGE, maxRestrictedBytes: 2 * MIB, maxRestrictedValues: 120_000 };
 

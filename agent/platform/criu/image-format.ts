@@ -2,7 +2,7 @@
 // module. An image has a header, followed by entries. An entry is a 32-bit length and a protobuf message,
 // sometimes followed by raw bytes. Fields are addressed by number, without a schema, and an edit preserves
 // all other fields byte for byte.
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync, readSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Reader, Writer } from 'protobufjs/minimal';
 import { textOf } from '../../../proto/byte-text';
@@ -45,6 +45,17 @@ export function readImage(file: string, maxBytes = MAX_IMAGE_BYTES): Buffer {
   if (size > maxBytes) throw new Error(`${file} exceeds the size limit of ${maxBytes} bytes`);
   charge(WORK.file + size * WORK.byte);
   return readFileSync(file);
+}
+
+/** Reads only the first `maxBytes` of an image, which may end within an entry. */
+export function readImageStart(file: string, maxBytes: number): Buffer {
+  charge(WORK.file + maxBytes * WORK.byte);
+  const [fd, start] = [openSync(file, 'r'), Buffer.alloc(maxBytes)];
+  try {
+    return start.subarray(0, readSync(fd, start));
+  } finally {
+    closeSync(fd);
+  }
 }
 
 /** One field of a protobuf message. `raw` is the complete encoding, including the tag. */

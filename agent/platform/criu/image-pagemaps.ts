@@ -1,18 +1,19 @@
 // Reads and edits CRIU's pagemap images, which list the memory pages that a dump contains and mark the pages
 // that may be restored lazily (on demand, after the process has resumed).
 import { readdirSync } from 'node:fs';
-import { changeEntries, changeImage, eachEntry, numberIn, withFields, readImage } from './image-format';
+import { changeEntries, changeImage, eachEntry, numberIn, withFields, readImageStart } from './image-format';
 
 const PAGEMAP = /^pagemap-.*\.img$/;
 // Field numbers of pagemap_head and pagemap_entry in CRIU's images/pagemap.proto.
 const HEAD_PAGES_ID = 1;
 const ENTRY_FLAGS = 4;
 const MAX_PAGEMAP_BYTES = 64 << 20; // enough for the most entries that image-format.ts accepts
+const MAX_HEAD_BYTES = 256; // pagemap_head has only one number
 const LAZY = 2; // PE_LAZY: a lazy restore does not load the page from the images
 
 /** Returns the name of the pages-N.img file that belongs to the pagemap image at the given path. */
 export function pagesFileOf(pagemap: string): string {
-  const [head] = eachEntry(readImage(pagemap));
+  const [head] = eachEntry(readImageStart(pagemap, MAX_HEAD_BYTES));
   return `pages-${numberIn(head?.message ?? Buffer.alloc(0), HEAD_PAGES_ID)}.img`;
 }
 

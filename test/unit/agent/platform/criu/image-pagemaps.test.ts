@@ -1,8 +1,12 @@
 // Tests clearing the lazy flag in CRIU's pagemap images, so that a restore loads those pages from the images.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { clearLazyFlags, withEagerPages } from '../../../../../agent/platform/criu/image-pagemaps';
+import {
+  clearLazyFlags,
+  pagesFileOf,
+  withEagerPages,
+} from '../../../../../agent/platform/criu/image-pagemaps';
 import { entriesOf, imageOf, numberIn } from '../../../../../agent/platform/criu/image-format';
 
 // A pagemap image has a head entry (pages_id), followed by entries with the fields vaddr, compat_nr_pages,
@@ -57,6 +61,20 @@ test('clears the flags in all pagemaps of a directory, and changes no other file
       (name) => flagsOf(readFileSync(join(directory, name)))[1],
     );
     expect(flags).toEqual([4, 4, 6]);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+// An untrusted node chooses the number and the sizes of a checkpoint's pagemaps.
+test('finds the pages files of 2 GiB of pagemaps within the work limit of one turn', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-pagemaps-'));
+  try {
+    const file = join(directory, 'pagemap-7.img');
+    writeFileSync(file, pagemap([0x08, 5], ENTRY(4, 2)));
+    truncateSync(file, 16 << 20);
+    const names = Array.from({ length: 128 }, () => pagesFileOf(file));
+    expect(new Set(names)).toEqual(new Set(['pages-5.img']));
   } finally {
     rmSync(directory, { recursive: true });
   }
