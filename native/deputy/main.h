@@ -32,8 +32,8 @@ struct deputy {
     long long deadline_ms; /* when a disconnected stream holder assumes the loss; 0: no deadline */
     uint32_t holder_timeout_ms; /* from HOLDER_TIMEOUT; 0: the default */
     /*
-     * The latest generation (migration count) of the guest for which the streams were rewound to a
-     * checkpoint. Used to ignore a repeated CHECKPOINT frame that reports the same restart.
+     * The latest generation of the guest for which the streams were rewound to a checkpoint. Used to ignore
+     * a repeated CHECKPOINT frame that reports the same restart.
      */
     uint32_t replayed_generation;
     bool checkpoint_requested;

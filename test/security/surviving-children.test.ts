@@ -56,6 +56,21 @@ test("refuses a launch under the PID of another user's ended guest, whose child 
   expect(await countSleepers(601)).toBe('1');
 });
 
+test('gives successive trees with the same PID different generations', async () => {
+  const pid = (await lab.output('n1', ['sh', '-c', 'echo $$'])).trim();
+  const launch = withPid(pid, 'krgrun', '--node', 'n2', 'grep', '-o', 'guests/[^/]*', '/proc/self/cgroup');
+  const cgroupOfNextTree = async (): Promise<string> => {
+    const { stdout } = await eventually(
+      () => lab.exec('n1', launch, { cwd: '/', stdin: '' }),
+      ({ code }) => code === 0, // the previous tree's records end a moment later
+    );
+    return stdout;
+  };
+  const first = await cgroupOfNextTree();
+  expect(first).toContain(`guests/${pid}.`);
+  expect(await cgroupOfNextTree()).not.toBe(first);
+});
+
 test("does not freeze root's ended guest for another user's process with its PID", async () => {
   const { pid, run } = await leaveChild(602, ''); // the child's open stdout keeps the home node's record
   const init = await lab.output('n2', [

@@ -307,11 +307,13 @@ describe('a call that the node keeps open', () => {
   });
 
   test('writes no images for a later tree with the same PID', async () => {
+    const record = await lab.output('n1', ['cat', `/run/krg/state/homes/${pid}.json`]);
+    const generation = (JSON.parse(record) as { generation: number }).generation + 1;
     await hostile.run(
-      `hostile.beforeManifest = () => hostile.hold('Transfer', { tree: { pid: ${pid}, generation: 2 }, round: 7 })`,
+      `hostile.beforeManifest = () => hostile.hold('Transfer', { tree: { pid: ${pid}, generation: ${generation} }, round: 7 })`,
     );
     expect(await returnHome()).toBe('migrated');
-    const round = `/run/krg/images/${pid}.2.in/7`;
+    const round = `/run/krg/images/${pid}.${generation}.in/7`;
     await lab.output('n1', ['mkdir', '-p', round]);
     const outcome = await hostile.run(`delete hostile.beforeManifest;
       return hostile.finish({ file: 'pages-1.img', data: Buffer.from('forged'), last: true })`);

@@ -21,6 +21,8 @@ export interface DataLink {
   /** The ID of the krg-pages processes on both nodes. */
   readonly id: string;
   readonly target: number;
+  /** The generation that the tree has on the target. Set only if the source is a running tree. */
+  readonly targetGeneration?: number;
   readonly token: string;
 }
 

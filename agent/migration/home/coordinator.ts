@@ -14,6 +14,7 @@ import type { AgentContext } from '../../context';
 import { formatJournalLine, alreadyThereResult, type MigrationResult } from '../trees/migration-metrics';
 import { RunningTreeSource, type MigrationSource } from './migration-source';
 import { CheckpointSource } from './checkpoint-source';
+import { drawFirstGeneration } from './first-generation';
 import { SuspendedSource } from './suspended-source';
 import { SUSPENSION_TARGET, TreeSuspension } from './tree-suspension';
 import { TreeMigration, type FrozenOriginals } from './tree-migration';
@@ -207,11 +208,8 @@ export class Coordinator {
     const { remoteTrees, peers } = this.agent;
     this.lastMigrationId = nextMigrationId(this.lastMigrationId, Date.now(), Math.random());
     const previousRecord = remoteTrees.get(pid)?.record;
-    const plan = planMigration(peers.self.id, previousRecord, {
-      pid,
-      target: target.id,
-      migrationId: this.lastMigrationId,
-    });
+    const attempt = { pid, target: target.id, migrationId: this.lastMigrationId };
+    const plan = planMigration(peers.self.id, previousRecord, attempt, drawFirstGeneration());
     const isOnDisk = previousRecord?.suspension !== undefined;
     const isThere = isSuspension(request) ? isOnDisk : !isOnDisk && plan.source === target.id;
     const result =

@@ -54,12 +54,12 @@ async function checkDestination(
   description: TreeDescription__Output,
 ): Promise<Destination> {
   const record = agent.remoteTrees.get(pid)?.record;
-  const { generation = 0, nodeFiles = false, nodeNetwork = false, taint } = record ?? {};
+  const { nodeFiles = false, nodeNetwork = false, taint } = record ?? {};
   try {
     const refusal = checkUserRestrictions(record, description, target, (id) => agent.peers.name(id));
     if (refusal !== undefined) throw new RefusalError(refusal);
     const subject = { pid, user: userOf(description), nodeFiles, nodeNetwork, taint };
-    const request = { description, generation: generation + 1, source };
+    const request = { description, source };
     assertTargetServices(target, description, await considerTarget(agent, target, subject, request));
     return { node: target.id, message: '' };
   } catch (error) {

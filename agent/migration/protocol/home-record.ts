@@ -29,6 +29,15 @@ export function nextMigrationId(last: number, wallMs: number, random: number): n
 }
 
 /**
+ * Returns the generation of a tree's first commit.
+ *
+ * @param visited the home node, followed by the target of each commit
+ */
+export function firstGenerationOf(generation: number, visited: readonly number[]): number {
+  return generation - (visited.length - 2);
+}
+
+/**
  * Builds the home node's reply to `Locate`: the node and generation of the last commit (both 0 without a
  * record), and whether a migration is in progress.
  */
@@ -39,6 +48,9 @@ export function locate(record: TreeCopy | undefined, isMigrating: boolean): Home
 /**
  * Plans a migration from the location in the record. A tree without a record has never migrated, and is on
  * the home node `self` in generation 0.
+ *
+ * @param firstGeneration the generation that the commit creates if the tree has no record; see
+ *   agent/migration/home/first-generation.ts
  */
 export function planMigration(
   self: number,
@@ -48,13 +60,13 @@ export function planMigration(
     target,
     migrationId,
   }: { readonly pid: number; readonly target: number; readonly migrationId: number },
+  firstGeneration: number,
 ): MigrationPlan {
-  const generation = record?.generation ?? 0;
   return {
     source: record?.node ?? self,
     target,
-    before: { pid, generation, migrationId },
-    after: { pid, generation: generation + 1, migrationId },
+    before: { pid, generation: record?.generation ?? 0, migrationId },
+    after: { pid, generation: record === undefined ? firstGeneration : record.generation + 1, migrationId },
   };
 }
 

@@ -117,8 +117,8 @@ export function isRemoteNodeDead(silentMs: number, unreachableMs: number, remote
  * once the home record no longer names the target and the generation that the migration created.
  */
 export function isRetainedMemoryObsolete(
-  copy: { readonly target: number; readonly generation: number },
+  link: { readonly target: number; readonly targetGeneration?: number },
   answer: HomeAnswer,
 ): boolean {
-  return answer.node !== copy.target || answer.generation !== copy.generation + 1;
+  return answer.node !== link.target || answer.generation !== link.targetGeneration;
 }

@@ -25,7 +25,8 @@ export function matchesPending(pending: PendingRef | undefined, requested: TreeR
 }
 
 /**
- * Decides how to handle `Prepare`, given any `earlier` incoming migration of the same tree.
+ * Decides how to handle `Prepare`, given any `earlier` incoming migration with the same PID. Only the
+ * migration IDs order the two attempts, because a first generation is random.
  *
  * @returns `take` if there is no earlier migration; `replace` if the request is newer, which means that the
  *   home node started over without committing `earlier`; `stale` if the request is a duplicate, or is older
@@ -36,8 +37,6 @@ export function decidePrepare(
   requested: TreeRef,
 ): 'take' | 'replace' | 'stale' {
   if (earlier === undefined) return 'take';
-  if (earlier.generation !== requested.generation)
-    return earlier.generation < requested.generation ? 'replace' : 'stale';
   return earlier.migrationId < requested.migrationId ? 'replace' : 'stale';
 }
 

@@ -1,5 +1,6 @@
-// Types shared by the home, source and target sides of the migration protocol. A generation counts the
-// committed migrations of a process tree. See docs/design/migration-protocol.md.
+// Types shared by the home, source and target sides of the migration protocol. A process tree has
+// generation 0 until its first commit, which creates a random generation. Each later commit adds one. See
+// docs/design/migration-protocol.md.
 
 /** Identifies one generation of a process tree, and the migration attempt that a message belongs to. */
 export interface TreeRef {

@@ -53,9 +53,9 @@ export class InDoubtResolver {
    */
   async adopt(): Promise<void> {
     for (const tree of this.frozen.all()) {
-      const { pid, generation, data } = tree.record;
+      const { pid, data } = tree.record;
       // The post-copy server already owns the connection.
-      if (this.postcopyServer.get(pid)?.generation === generation) continue;
+      if (this.postcopyServer.get(pid)?.data.id === data.id) continue;
       tree.pages = await PagesLink.find(this.agent, 'serve', data.id);
       if (tree.pages === undefined) await killUnreachablePages(this.agent, data.id);
     }

@@ -267,7 +267,7 @@ export class OutgoingMigrations {
     if (!chosen.ok) return chosen;
     let tree: FrozenTree | undefined;
     try {
-      const link = { id: pagesId({ ...ref, generation }), target, ...data };
+      const link = { id: pagesId({ ...ref, generation }), target, targetGeneration: generation, ...data };
       tree = beginFreezing(this.agent, this.frozen, ref, root, link, this.dumpDirectory(ref, candidate));
       tree.needsSafePoint = !force;
       warmUpLockTable(this.agent, root);

@@ -99,7 +99,7 @@ export class PostcopyServer {
   async takeOver(tree: FrozenTree, memoryHolders: readonly MemoryHolder[]): Promise<void> {
     const { pid, comm, generation, isOriginal, data } = tree.record;
     // The record already exists if the previous agent crashed in the middle of this method.
-    if (this.get(pid)?.generation !== generation) {
+    if (this.get(pid)?.data.id !== data.id) {
       await this.release(pid);
       const arrivalMigrationId = this.agent.guests.get(pid)?.record.migrationId ?? 0;
       const cgroup = freezeCgroupName(tree.record);
@@ -129,14 +129,16 @@ export class PostcopyServer {
   }
 
   /**
-   * Returns whether the target still needs memory of this generation from this node, as far as this node
-   * knows. Covers both retained memory and trees that are still frozen.
+   * Returns whether the target still needs memory from this node, as far as this node knows. Covers both retained
+   * memory and trees that are still frozen.
    */
-  isNeeded(pid: number, generation: number): boolean {
+  isNeeded(pid: number, targetGeneration: number): boolean {
     const tree = this.frozen.get(pid);
-    if (tree?.record.generation === generation) return isMemoryNeeded(tree);
+    if (tree?.record.data.targetGeneration === targetGeneration) return isMemoryNeeded(tree);
     const memory = this.retained.get(pid);
-    return memory?.record.generation === generation && memory.pages?.completion === undefined;
+    return (
+      memory?.record.data.targetGeneration === targetGeneration && memory.pages?.completion === undefined
+    );
   }
 
   /** Whether any other node still needs memory from this node. */
@@ -173,8 +175,8 @@ export class PostcopyServer {
 
   // True if the previous agent crashed before `takeOver` finished. The cgroup may then still contain original
   // processes, which must not be killed.
-  private isStillFrozenTree({ record: { pid, generation } }: RetainedMemory): boolean {
-    return this.frozen.get(pid)?.record.generation === generation;
+  private isStillFrozenTree({ record: { pid, data } }: RetainedMemory): boolean {
+    return this.frozen.get(pid)?.record.data.id === data.id;
   }
 
   // Restarts krg-pages after the helper has died. The holders still have the memory.
@@ -279,10 +281,9 @@ export class PostcopyServer {
   // Queries the home node to find out whether the memory is still needed. After a long silence with no data
   // connection, the memory is obsolete too: the home node has either failed or given up the tree.
   private async isObsolete(memory: RetainedMemory): Promise<boolean> {
-    const { generation, data } = memory.record;
     const answer = await queryLocation(this.agent, memory.record, RPC_TIMEOUT_MS);
     memory.silentSinceMs = answer === undefined ? (memory.silentSinceMs ?? awakeMs()) : undefined;
-    if (answer !== undefined) return isRetainedMemoryObsolete({ target: data.target, generation }, answer);
+    if (answer !== undefined) return isRetainedMemoryObsolete(memory.record.data, answer);
     return (
       memory.pages?.isConnected !== true &&
       awakeMs() - (memory.silentSinceMs ?? 0) > 1000 * this.agent.config.limits.home_timeout_s

@@ -107,14 +107,14 @@ export async function restartSender(
  */
 export async function finishSending(
   agent: Dependencies,
-  { record: { pid, generation, migrationId, target, data }, pages, directory }: FrozenTree,
+  { record: { pid, migrationId, target, data }, pages, directory }: FrozenTree,
   manifest: TreeManifest<TreeDescription>,
   isSuspension = false,
 ): Promise<Refusal | undefined> {
   await agent.failpoints.trigger('source-dumped');
   pages?.sendImages(directory, true);
   const checkpointToken = isSuspension ? data.token : '';
-  const targetRef = { pid, generation: generation + 1, migrationId, checkpointToken };
+  const targetRef = { pid, generation: data.targetGeneration ?? 0, migrationId, checkpointToken };
   const finished = sendManifest(agent.peers, target, targetRef, manifest, IMAGES_TIMEOUT_MS);
   const refusal = await Promise.race([finished, refusalOnTransferFailure(pages)]);
   if (refusal === undefined) await agent.failpoints.trigger('source-sent');

@@ -81,24 +81,18 @@ export async function checkLocalFiles(
 }
 
 /**
- * Returns a refusal if this node still has a guest under the tree's PID, which the node would take for the
- * arriving tree. Waits briefly, because the record of a tree that has just left or ended is about to be removed.
+ * Returns a refusal if this node still has a guest under the tree's PID, because a node keeps one guest record per
+ * PID. Waits briefly, because the record of a tree that has just left or ended is about to be removed.
  */
 export async function whyGuestRecordTaken(
-  guests: Pick<Guests, 'get' | 'hasOtherTree' | 'removeUnusedCgroup'>,
-  { pid, generation }: { readonly pid: number; readonly generation: number },
-  { user }: TreeDescription__Output,
+  guests: Pick<Guests, 'get'>,
+  pid: number,
 ): Promise<Refusal | undefined> {
-  const isTaken = (): boolean => guests.hasOtherTree(pid, generation, user?.uid ?? 0);
-  for (let polls = 0; polls < MAX_PID_POLLS; polls++) {
-    if (!isTaken()) return undefined;
+  for (let polls = 0; polls < MAX_PID_POLLS && guests.get(pid) !== undefined; polls++)
     await pause(PID_POLL_INTERVAL_MS);
-  }
-  guests.removeUnusedCgroup({ pid, generation }); // an earlier removal may have failed
-  if (!isTaken()) return undefined;
   const guest = guests.get(pid);
-  const hasRoot = guest !== undefined && guest.record.rootEnded !== true;
-  return hasRoot ? refusal('pid-in-use', { pid }) : refusal('pid-held-by-survivors', { pid });
+  if (guest === undefined) return undefined;
+  return refusal(guest.record.rootEnded === true ? 'pid-held-by-survivors' : 'pid-in-use', { pid });
 }
 
 // Refreshes the table, and waits for the exiting processes and helpers that hold the tree's PIDs: the tree's own

@@ -255,7 +255,7 @@ export class IncomingMigrations {
       return refuse('already-incoming', { pid, node: name });
     if (earlier !== undefined) await this.rollBack(earlier);
     await this.oldCopies.waitUntilReleased(pid, OLD_COPY_TIMEOUT_MS);
-    const takenReason = await whyGuestRecordTaken(this.agent.guests, { pid, generation }, description);
+    const takenReason = await whyGuestRecordTaken(this.agent.guests, pid);
     if (takenReason !== undefined) return refused(cannotAccept(name, pid, takenReason));
     if (request.gpus > 0) {
       const holder = { pid, cgroup: `guests/${pid}.${generation}` };

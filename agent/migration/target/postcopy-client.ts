@@ -164,12 +164,7 @@ export class PostcopyClient {
   private async querySource(entry: PendingFetch, nowMs: number): Promise<void> {
     const { peers, config } = this.agent;
     const { pid, generation, source } = entry;
-    const answer = await peers.call(
-      source,
-      'CheckSourcePages',
-      { pid, generation: generation - 1 },
-      RPC_TIMEOUT_MS,
-    );
+    const answer = await peers.call(source, 'CheckSourcePages', { pid, generation }, RPC_TIMEOUT_MS);
     if (entry.isFinished || entry.brokenSinceMs === undefined) return;
     if (answer.ok && answer.value.refusal !== null) this.fail(entry, answer.value.refusal.message);
     else if (!answer.ok && nowMs - entry.brokenSinceMs > 1000 * config.limits.remote_timeout_s)

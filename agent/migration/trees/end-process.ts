@@ -16,11 +16,16 @@ import { enclosingGuestOf } from './nested-trees';
  */
 export function endGuestProcess(
   agent: Pick<AgentContext, 'guests' | 'table' | 'cgroups'>,
-  { tree, pid: processPid, group, job, user, hasDeputies }: TerminateRequest__Output,
+  { tree, pid: processPid, group, job, user, firstGeneration, hasDeputies }: TerminateRequest__Output,
 ): Outcome {
   const guest = tree === null ? undefined : agent.guests.get(tree.pid);
   const belongsToTree = ({ record }: EnclosingGuest): boolean =>
-    record.pid === tree?.pid && (record.generation === tree.generation || (job && record.generation < 0));
+    record.pid === tree?.pid &&
+    (record.generation === tree.generation ||
+      (job &&
+        record.generation < 0 &&
+        -record.generation >= firstGeneration &&
+        -record.generation <= tree.generation));
   if (!agent.guests.allWithLeftBehind().some(belongsToTree)) return {};
   agent.table.refreshChanged();
   const treeProcesses = agent.table.all().filter((process) => {

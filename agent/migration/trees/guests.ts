@@ -1,6 +1,6 @@
 // The registry of the guests on this node, with their records on disk, their shims and their cgroups. A guest
 // is a process tree that has migrated to this node, including a tree that has returned to its home node. The
-// shim is the guest's parent process. A guest's generation counts the tree's migrations.
+// shim is the guest's parent process. The PID and the generation together identify one stay of one tree.
 //
 // A guest that migrates onward may leave processes behind, such as a daemon. The record of those processes
 // has the negated generation.
@@ -149,7 +149,6 @@ export class Guests extends EventEmitter<GuestsEvents> {
   /** Registers a guest that is now allowed to run. The record is on disk when the method returns. */
   add(record: GuestRecord, shim: NativeLink): Guest {
     this.recordStore.write(record.pid, record);
-    this.recentKills.delete(`${record.pid}.${record.generation}`); // of an earlier holder of the PID
     const guest = new Guest(record, shim, this.findHelperFailure, {
       isRootRunning: watchRunning(() => Cgroups.pidsInSubtree(this.cgroupOf(record)), record.pid),
       describeKill: (current, status) => describeKill(status, current, current.home === this.nodeId),
@@ -255,27 +254,6 @@ export class Guests extends EventEmitter<GuestsEvents> {
     const [, guestName = '', pid] = /^guests\/((\d+)\.[^/]*)/.exec(name ?? '') ?? [];
     const guest = this.guests.get(Number(pid));
     return guestName === `${pid}.${guest?.record.generation}` ? guest : this.leftBehind.get(guestName);
-  }
-
-  /**
-   * Returns whether processes of an earlier holder of `pid` still run under that PID. A tree that arrives with the
-   * PID would then share their record, their cgroup or their shim. The tree's own earlier visits do not count: those
-   * have the same user and lower generations. The cgroup of a killed guest counts until it is removed, because the
-   * guest's user can delay the exit of a process, and may hold the cgroup's freezer.
-   */
-  hasOtherTree(pid: number, generation: number, uid: number): boolean {
-    const isOther = ({ record }: EnclosingGuest): boolean =>
-      record.pid === pid && (-record.generation >= generation || (record.user?.uid ?? uid) !== uid);
-    return (
-      this.guests.has(pid) ||
-      [...this.leftBehind.values()].some(isOther) ||
-      Cgroups.exists(this.cgroupOf({ pid, generation }))
-    );
-  }
-
-  /** Removes the cgroup of a generation that is not registered as a guest, unless the cgroup has processes. */
-  removeUnusedCgroup(tree: Pick<GuestRecord, 'pid' | 'generation'>): void {
-    if (!this.guests.has(tree.pid) && !Cgroups.isPopulated(this.cgroupOf(tree))) this.removeCgroup(tree);
   }
 
   /**

@@ -8,7 +8,13 @@ import type { TransferEnd__Output, Outcome__Output, TreeUsage__Output } from '..
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Location } from '../../../proto';
-import { locate, mayCommit, previousSourceNode, type MigrationPlan } from '../protocol/home-record';
+import {
+  firstGenerationOf,
+  locate,
+  mayCommit,
+  previousSourceNode,
+  type MigrationPlan,
+} from '../protocol/home-record';
 import type { RelayBarriers } from '../sandbox/tree-barriers';
 import { isSignalExit, RemoteTree, type FailureTimeouts } from './remote-tree';
 import type { Journal, Logger } from '../../platform/daemon/log';
@@ -425,7 +431,7 @@ export class RemoteTrees {
     await this.reportExits(tree);
     // The last deputy may be a child's, which gets status 0 once the root's death has ended its guest.
     if ((pid === record.pid || remaining.pids.length === 0) && this.hasEndedBySignal(tree, status))
-      await this.endCgroupDescendants(tree, record, pid);
+      await this.endCgroupDescendants(tree, pid);
   }
 
   // `status` is undefined for a deputy that was killed.
@@ -441,11 +447,7 @@ export class RemoteTrees {
   // Stopping a service, a session or a batch job kills everything in its cgroup. If all deputies end and
   // the deputy's cgroup becomes empty, this method also kills the descendants on other nodes. Only the processes
   // of the deputy's user are killed, because that user could have triggered the cleanup.
-  private async endCgroupDescendants(
-    tree: RemoteTree,
-    { visited, pid, generation }: HomeRecord,
-    processPid: number,
-  ): Promise<void> {
+  private async endCgroupDescendants(tree: RemoteTree, processPid: number): Promise<void> {
     const { cgroup, user } = tree.deputyCgroups.get(processPid) ?? {};
     if (cgroup === undefined) return;
     for (
@@ -454,7 +456,16 @@ export class RemoteTrees {
       await pause(POLL_INTERVAL_MS)
     )
       if (performance.now() > deadlineMs) return;
-    const request = { tree: { pid, generation }, pid: processPid, group: true, job: true, user };
+    const { visited, pid, generation } = tree.record;
+    const firstGeneration = firstGenerationOf(generation, visited);
+    const request = {
+      tree: { pid, generation },
+      pid: processPid,
+      group: true,
+      job: true,
+      user,
+      firstGeneration,
+    };
     const deadlineMs = performance.now() + this.limits.remote_timeout_s * 1000;
     const notifyNode = async (node: number): Promise<void> => {
       while (

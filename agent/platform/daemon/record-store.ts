@@ -220,6 +220,7 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   readonly ppid: number;
   readonly pids: readonly number[];
   readonly channels: readonly ChannelRecord[];
+  /** The home node, followed by the target of each commit. */
   readonly visited: readonly number[];
   /** The processes without a deputy that took part in the last migration. Guests forked these processes. */
   readonly forkedPids?: readonly number[];
@@ -259,8 +260,8 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   /** Set by the commit that first places the tree on an untrusted node, and never removed. */
   readonly taint?: Taint;
   /**
-   * The generation (the count of the tree's migrations) that may run only while the home node renews its
-   * lease. See agent/migration/protocol/lease.ts.
+   * The generation that may run only while the home node renews its lease. See
+   * agent/migration/protocol/lease.ts.
    */
   readonly leasedGeneration?: number;
   /**

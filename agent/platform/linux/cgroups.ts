@@ -657,11 +657,6 @@ export class Cgroups {
     );
   }
 
-  /** Returns whether the cgroup exists, with or without processes. */
-  static exists(path: string): boolean {
-    return existsSync(cgroupFile(path));
-  }
-
   /** Removes an empty cgroup. Returns false if the cgroup is populated or already gone. */
   static remove(path: string): boolean {
     try {

@@ -11,6 +11,7 @@ import { capabilityName, describeLaunch, type LaunchDescription, type LaunchFact
 import { withDescriptors, type ProgramSpec } from './program';
 import { formatChannelsVariable } from '../../migration/source/inject-deputies';
 import { assertStillOptedIn, awaitCurrentFiles, prepareTarget } from '../../migration/home/prepare-target';
+import { drawFirstGeneration } from '../../migration/home/first-generation';
 import { TwoPhaseCommit, type Participant } from '../../migration/home/two-phase-commit';
 import { movedFileReason } from '../../migration/preflight/replaced-files';
 import type { BorrowedServer } from '../../migration/sandbox/file-servers';
@@ -99,7 +100,7 @@ export class RemoteExec {
     const { pid } = remoteProgram.facts.process;
     this.lastMigrationId = nextMigrationId(this.lastMigrationId, Date.now(), Math.random());
     const attempt = { pid, target: target.id, migrationId: this.lastMigrationId };
-    const plan = planMigration(this.agent.peers.self.id, undefined, attempt);
+    const plan = planMigration(this.agent.peers.self.id, undefined, attempt, drawFirstGeneration());
     try {
       await new Launch(this.agent, remoteProgram, target, plan, client).run();
       return undefined;

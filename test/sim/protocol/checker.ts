@@ -3,7 +3,7 @@
 // - At most one copy of a program runs.
 // - A program is lost only if its home node (where it started) or the node that holds it fails, or if a
 //   partition between those nodes outlasts a timeout.
-// - A program's generation (migration counter) only increases.
+// - A program's generation only increases.
 //
 // A home record is the home node's record of where a program runs, written at each commit.
 import type { HomeRecord, KernelCopy } from './model/messages';

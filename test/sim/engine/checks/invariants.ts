@@ -31,7 +31,7 @@ export class InvariantChecker {
   /** The true ages of the load reports on which scheduler decisions were based. */
   readonly reportAgesMs: number[] = [];
   readonly detections: Detections;
-  /** The highest committed generation (migration counter) of each process, by PID. */
+  /** The highest committed generation of each process, by PID. */
   private readonly generations = new Map<number, number>();
   /** PIDs of processes that were told to migrate because their node was short of memory. */
   private readonly ushered = new Set<number>();

@@ -71,7 +71,7 @@ export interface Process {
   migratedUs: number | undefined;
   migrations: number;
   /**
-   * The generation (migration counter) of the copy that ran most recently; 0 if the process has never left
+   * The generation of the copy that ran most recently; 0 if the process has never left
    * home.
    */
   generation: number;

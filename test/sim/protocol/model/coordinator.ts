@@ -110,7 +110,8 @@ function transactionOf(agent: SimulatedAgent, { config, plan, request }: Attempt
     dump: async () => {
       // The home node's heartbeats pause, and with them the timeout for the source's silence.
       agent.act((draft) => updateTree(draft, pid, { joinId: 0, nextJoinMs: Infinity }));
-      unwrapReply(await call(agent, source, 'dump', before, config.dumpTimeoutMs, { peer: target }));
+      const fields = { peer: target, targetGeneration: after.generation };
+      unwrapReply(await call(agent, source, 'dump', before, config.dumpTimeoutMs, fields));
     },
     writeRecord: () => {
       refuseIf(!mayCommit(homeTree()?.record, plan), 'busy', 'the home record has changed');
@@ -159,7 +160,7 @@ async function call(
   kind: RequestKind,
   tree: TreeRef,
   timeoutMs: number,
-  fields: Pick<ProtocolRequest, 'peer' | 'limitRunnable'> = {},
+  fields: Pick<ProtocolRequest, 'peer' | 'targetGeneration' | 'limitRunnable'> = {},
 ): Promise<Reply> {
   const reply = await wait(agent, timeoutMs, (draft) => draft.request(node, kind, tree, fields));
   if (reply === undefined) return { ok: false, error: { kind: 'unreachable', message: `${kind} timed out` } };

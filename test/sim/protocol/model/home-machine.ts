@@ -20,7 +20,9 @@ export function onMigrate(draft: Draft, requester: number, request: ProtocolRequ
       refusalKind: 'busy',
       reason: `${pid} is already migrating`,
     });
-  const plan = planMigration(draft.self, tree.record, { pid, target, migrationId: draft.nextId() });
+  const migrationId = draft.nextId();
+  const firstGeneration = 1 + ((migrationId * 619) % 1000); // reproducible, and unordered like the agent's
+  const plan = planMigration(draft.self, tree.record, { pid, target, migrationId }, firstGeneration);
   if (plan.source === target) return draft.reply(requester, request, { reason: 'already on the target' });
   draft.set('homes', pid, { ...tree, isMigrating: true });
   const { nodeId, config } = draft.state;

@@ -35,6 +35,8 @@ export interface ProtocolRequest {
   readonly tree: TreeRef;
   /** The target node for `migrate` and `dump`; the source node for `prepare`. */
   readonly peer?: number;
+  /** For `dump`: the generation that the tree will have on the target. */
+  readonly targetGeneration?: number;
   /**
    * For `migrate` and `prepare`: the load limit from `MigrateDecision`, which the protocol only passes along.
    */
@@ -176,6 +178,7 @@ export interface FrozenRecord {
   readonly tree: TreeRef;
   readonly home: number;
   readonly target: number;
+  readonly targetGeneration: number;
   readonly isOriginal: boolean;
 }
 

@@ -43,12 +43,12 @@ export function onDescribe(draft: Draft, home: number, request: ProtocolRequest)
 
 /** Handles `dump`. Records the frozen copy on disk before freezing the tree. */
 export function onDump(draft: Draft, home: number, request: ProtocolRequest): void {
-  const { tree, peer: target = 0 } = request;
+  const { tree, peer: target = 0, targetGeneration = 0 } = request;
   const { pid, generation } = tree;
   const verdict = decideDump(runningGeneration(draft, pid, home), refOf(draft.state.frozen.get(pid)), tree);
   if (verdict !== 'dump')
     return draft.reply(home, request, { ok: false, refusalKind: verdict, reason: `${pid}: ${verdict}` });
-  const record = { tree, home, target, isOriginal: generation === 0 };
+  const record = { tree, home, target, targetGeneration, isOriginal: generation === 0 };
   draft.emit({ kind: 'persist', store: 'frozen', pid, record });
   draft.emit({ kind: 'freeze', tree, peer: target });
   draft.set('frozen', pid, {
@@ -71,7 +71,7 @@ export function onSourceDone(draft: Draft, work: Work, tree: TreeRef, ok: boolea
     return ok ? removeFrozen(draft, frozen) : enterInDoubt(draft, frozen, draft.state.config.injectRetryMs);
   if (!ok) return failDump(draft, frozen, reason);
   if (work === 'freeze') return draft.emit({ kind: 'dump', tree, peer: frozen.target });
-  const imagesId = draft.request(frozen.target, 'images', { ...tree, generation: tree.generation + 1 });
+  const imagesId = draft.request(frozen.target, 'images', { ...tree, generation: frozen.targetGeneration });
   draft.set('frozen', tree.pid, {
     ...frozen,
     imagesId,

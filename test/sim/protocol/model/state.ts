@@ -213,7 +213,7 @@ export class Draft {
     to: number,
     kind: RequestKind,
     tree: TreeRef,
-    extra: Pick<ProtocolRequest, 'peer' | 'limitRunnable'> = {},
+    extra: Pick<ProtocolRequest, 'peer' | 'targetGeneration' | 'limitRunnable'> = {},
   ): number {
     const id = this.nextId();
     this.emit({ kind: 'send', to, message: { kind, id, tree, ...extra } });

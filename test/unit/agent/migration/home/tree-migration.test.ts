@@ -144,7 +144,7 @@ async function runMigration(
     outerPids: () => undefined,
     becomeDeputies: () => Promise.resolve(actions.push('deputies') > 0),
   };
-  const plan = planMigration(1, oldRecord, { pid: PID, target: 3, migrationId: 40 });
+  const plan = planMigration(1, oldRecord, { pid: PID, target: 3, migrationId: 40 }, 1);
   const target = { id: 3, name: 'n3', address: '', port: 0 };
   const migration = new TreeMigration(
     agent,

@@ -48,7 +48,7 @@ async function run(
     },
     log: { error: (_fields: object, message: string) => logged.push(message) },
   } as unknown as AgentContext;
-  const plan = planMigration(1, undefined, { pid: 65_602, target: 2, migrationId: 1 });
+  const plan = planMigration(1, undefined, { pid: 65_602, target: 2, migrationId: 1 }, 1);
   const commit = new TwoPhaseCommit(agent, {
     plan: { ...plan, before: { ...plan.before, generation } },
     target: { id: 2, name: 'n2', address: '', port: 0 },

@@ -97,9 +97,9 @@ test.each<[string, number, number, boolean]>([
 });
 
 test('retains post-copy memory only while the tree is on the target of that migration', () => {
-  expect(isRetainedMemoryObsolete({ target: 3, generation: 3 }, location(3, 4))).toBe(false);
-  expect(isRetainedMemoryObsolete({ target: 3, generation: 3 }, location(2, 5))).toBe(true);
-  expect(isRetainedMemoryObsolete({ target: 3, generation: 3 }, location(0, 0))).toBe(true);
+  expect(isRetainedMemoryObsolete({ target: 3, targetGeneration: 4 }, location(3, 4))).toBe(false);
+  expect(isRetainedMemoryObsolete({ target: 3, targetGeneration: 4 }, location(2, 5))).toBe(true);
+  expect(isRetainedMemoryObsolete({ target: 3, targetGeneration: 4 }, location(0, 0))).toBe(true);
 });
 
 test('never lets both copies run, whatever the home node replies', () => {

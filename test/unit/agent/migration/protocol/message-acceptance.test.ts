@@ -61,13 +61,13 @@ describe('the target', () => {
   test('accepts a Prepare, and replaces the pending copy when the home node starts a new attempt', () => {
     expect(decidePrepare(undefined, ref(4, 40))).toBe('take');
     expect(decidePrepare(pending, ref(4, 41))).toBe('replace');
-    expect(decidePrepare(pending, ref(5, 39))).toBe('replace');
+    expect(decidePrepare(pending, ref(3, 41))).toBe('replace');
   });
 
   test('ignores a delayed Prepare, because the pending copy may already be committed', () => {
     expect(decidePrepare(pending, ref(4, 39))).toBe('stale');
     expect(decidePrepare(pending, ref(4, 40))).toBe('stale');
-    expect(decidePrepare(pending, ref(3, 41))).toBe('stale');
+    expect(decidePrepare(pending, ref(5, 39))).toBe('stale');
   });
 
   test('accepts only messages for the pending attempt', () => {
@@ -102,13 +102,13 @@ describe('the home node', () => {
   });
 
   test('plans a first migration from the home node, and a later migration from the current node', () => {
-    expect(planMigration(1, undefined, { pid: 7, target: 2, migrationId: 40 })).toEqual({
+    expect(planMigration(1, undefined, { pid: 7, target: 2, migrationId: 40 }, 900)).toEqual({
       source: 1,
       target: 2,
       before: ref(0, 40),
-      after: ref(1, 40),
+      after: ref(900, 40),
     });
-    expect(planMigration(1, record, { pid: 7, target: 4, migrationId: 41 })).toEqual({
+    expect(planMigration(1, record, { pid: 7, target: 4, migrationId: 41 }, 1)).toEqual({
       source: 2,
       target: 4,
       before: ref(3, 41),
@@ -117,8 +117,8 @@ describe('the home node', () => {
   });
 
   test('commits only if the record is unchanged since the migration started', () => {
-    const first = planMigration(1, undefined, { pid: 7, target: 2, migrationId: 40 });
-    const onward = planMigration(1, record, { pid: 7, target: 4, migrationId: 41 });
+    const first = planMigration(1, undefined, { pid: 7, target: 2, migrationId: 40 }, 1);
+    const onward = planMigration(1, record, { pid: 7, target: 4, migrationId: 41 }, 1);
     expect([mayCommit(undefined, first), mayCommit(record, first)]).toEqual([true, false]);
     expect([
       mayCommit(record, onward),

@@ -17,7 +17,7 @@ import { homeNode, localRange } from '../../../../../proto';
 
 const TARGET = 2;
 const PID = localRange(1).low;
-const DATA = { id: `none-${process.pid}`, target: TARGET, token: '' };
+const DATA = { id: `none-${process.pid}`, target: TARGET, targetGeneration: 900, token: '' };
 const scratch = mkdtempSync(join(tmpdir(), 'krg-test-'));
 let cleared: string[];
 const locate = jest.fn<unknown, []>();
@@ -26,9 +26,10 @@ let postcopyServer: PostcopyServer;
 
 beforeEach(() => {
   cleared = [];
-  locate.mockReturnValue({ node: TARGET, generation: 1, migrating: false });
+  locate.mockReturnValue({ node: TARGET, generation: 900, migrating: false });
   const cgroups = {
     path: (name: string) => join(scratch, name),
+    make: () => undefined,
     pidsBelow: () => [],
     killAndRemove: (name: string) => void cleared.push(name),
   } as unknown as Cgroups;
@@ -100,17 +101,17 @@ test('releases the memory after three failed attempts to start krg-pages', async
   ]);
 });
 
-function freezeGuest(generation = 3): FrozenTree {
+function freezeGuest(generation = 3, targetGeneration = generation + 1): FrozenTree {
   return frozen.register({
     pid: PID,
     comm: 'lazy',
     generation,
     migrationId: 1,
     target: TARGET,
-    isOriginal: false,
+    isOriginal: generation === 0,
     processes: [],
     channels: [],
-    data: DATA,
+    data: { ...DATA, id: `${DATA.id}.${targetGeneration}`, targetGeneration },
     isPostcopy: true,
     origins: {},
   });
@@ -118,7 +119,7 @@ function freezeGuest(generation = 3): FrozenTree {
 
 test('serves the memory of a frozen tree even before the source has learned of the commit', () => {
   freezeGuest();
-  expect([postcopyServer.isNeeded(PID, 3), postcopyServer.isNeeded(PID, 1)]).toEqual([true, false]);
+  expect([postcopyServer.isNeeded(PID, 4), postcopyServer.isNeeded(PID, 1)]).toEqual([true, false]);
   expect([postcopyServer.isServing, postcopyServer.targetOf(PID)]).toEqual([true, TARGET]);
 });
 
@@ -128,7 +129,7 @@ test('closes the data connection only when the post-copy transfer is complete', 
   const tree = freezeGuest();
   tree.pages = pages as unknown as PagesLink;
   await postcopyServer.takeOver(tree, []);
-  expect([frozen.get(PID), postcopyServer.isNeeded(PID, 3), end.mock.calls.length]).toEqual([
+  expect([frozen.get(PID), postcopyServer.isNeeded(PID, 4), end.mock.calls.length]).toEqual([
     undefined,
     true,
     0,
@@ -150,5 +151,14 @@ test('keeps the memory of a later migration when a delayed reply declares the ea
 
   await postcopyServer.check();
 
-  expect([postcopyServer.isNeeded(PID, 5), cleared]).toEqual([true, [`guests/${PID}.3`]]);
+  expect([postcopyServer.isNeeded(PID, 6), cleared]).toEqual([true, [`guests/${PID}.3`]]);
+});
+
+test("does not take an ended tree's retained memory for that of the next tree with the same PID", async () => {
+  for (const targetGeneration of [900, 70]) {
+    const tree = freezeGuest(0, targetGeneration);
+    tree.pages = Object.assign(new EventEmitter(), { end: () => undefined }) as unknown as PagesLink;
+    await postcopyServer.takeOver(tree, []);
+  }
+  expect([postcopyServer.isNeeded(PID, 900), postcopyServer.isNeeded(PID, 70)]).toEqual([false, true]);
 });

@@ -59,7 +59,6 @@ beforeEach(async () => {
     guests: {
       get: (pid: number) => (resumedPids.includes(pid) ? { record: RECORD } : undefined),
       add: ({ pid }: GuestRecord) => resumedPids.push(pid),
-      hasOtherTree: () => false,
       outerPidsOf: () => [],
       emit: () => true,
       erase: () => Promise.resolve(),

@@ -1,6 +1,6 @@
 // Tests the cleanup after a guest, a migrated process tree, is killed. A directory imitates the cgroup hierarchy,
 // because no real process can be made to outlast SIGKILL for a chosen time.
-import { EventEmitter, once } from 'node:events';
+import { EventEmitter } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -59,24 +59,6 @@ test('dismisses the shim of a killed guest that is slow to exit, and removes the
   setPopulated(0);
   await eventually(() => Promise.resolve(removeCgroup.mock.calls.length), Boolean);
   expect(removeCgroup.mock.calls).toEqual([[`guests/${PID}.1`]]);
-});
-
-test("accepts no tree into a killed guest's cgroup, which a process can keep alive", async () => {
-  const { guests, guest } = addGuest();
-  jest.spyOn(Cgroups, 'kill').mockRejectedValue(new Error('timeout'));
-  await guests.kill(guest, 'a test');
-  expect([guests.hasOtherTree(PID, 1, 0), guests.hasOtherTree(PID, 2, 0)]).toEqual([true, false]);
-});
-
-test('does not report the kill of a job for a later guest with the same PID and generation', async () => {
-  const { guests, guest, add, setPopulated } = addGuest();
-  setPopulated(0);
-  const ended = once(guests, 'ended');
-  guest.emit('killed', 'killed by SIGKILL');
-  await ended;
-  expect(guests.killOf({ pid: PID, generation: 1 })).toBe('killed by SIGKILL');
-  add(1);
-  expect(guests.killOf({ pid: PID, generation: 1 })).toBeUndefined();
 });
 
 test('keeps the record of a generation that arrives while the killed generation exits', async () => {
