@@ -4,6 +4,7 @@
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
+import { callAgent } from '../helpers/node-client';
 import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
 
@@ -69,6 +70,26 @@ test('gives successive trees with the same PID different generations', async () 
   const first = await cgroupOfNextTree();
   expect(first).toContain(`guests/${pid}.`);
   expect(await cgroupOfNextTree()).not.toBe(first);
+});
+
+test("does not offer a node as a destination while an ended guest's child holds the PID there", async () => {
+  const { pid } = await leaveChild(604, '</dev/null >/dev/null 2>&1');
+  await eventually(
+    () => lab.exec('n1', ['test', '-e', `/run/krg/state/homes/${pid}.json`]),
+    ({ code }) => code === 1,
+  );
+  const holder = lab.spawn('n1', withPid(pid, 'sh', '-c', 'echo ready; read -r _'), { cwd: '/' });
+  try {
+    await holder.waitForOutput(/ready/);
+    const message = expect.stringMatching(refusalText('pid-held-by-survivors', pid)) as string;
+    expect(await callAgent(lab, 'n1', (agent) => agent.destinations(Number(pid)))).toEqual({
+      ok: true,
+      value: { cantmove: '', nodes: [{ node: 2, message }] },
+    });
+  } finally {
+    holder.stdin.end();
+    await holder.result();
+  }
 });
 
 test("does not freeze root's ended guest for another user's process with its PID", async () => {

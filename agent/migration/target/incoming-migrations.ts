@@ -188,6 +188,8 @@ export class IncomingMigrations {
     if (!admission.ok) return admission;
     const local = await this.withLocalIds(request, description, pid);
     if (!local.ok) return local;
+    const takenReason = await whyGuestRecordTaken(this.agent.guests, pid);
+    if (takenReason !== undefined) return refused(cannotAccept(this.agent.peers.self.name, pid, takenReason));
     const arrivalFiles = await this.resolveFiles(pid, local.value, files && { ...files, token: '' }, source);
     return arrivalFiles.ok ? ok({ needsHomeFiles: arrivalFiles.value === 'needs-home-files' }) : arrivalFiles;
   }
