@@ -190,7 +190,9 @@ async function listWithCheckpointAges(agent: LocalAgent, request: ListRequest): 
   const [list, jobs] = await Promise.all([agent.listProcesses(request), agent.jobs()]);
   if (!jobs.ok && jobs.error.code === 'agent-call-denied') return list; // a rootless agent has no jobs
   if (!list.ok || !jobs.ok) return jobs.ok ? list : jobs;
-  const ages = jobs.value.jobs.flatMap(({ treePids, checkpointAgeMs }) =>
+  // Unrelated processes can have the PIDs of a pending job.
+  const started = jobs.value.jobs.filter(({ state }) => state !== 'pending');
+  const ages = started.flatMap(({ treePids, checkpointAgeMs }) =>
     treePids.map((pid) => [pid, checkpointAgeMs] as const),
   );
   const ageByPid = new NumberMap(ages);

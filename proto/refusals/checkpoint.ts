@@ -157,6 +157,15 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The job is running, or has another home node.',
     remedy: "Check `krgadm jobs`, and run the command on the job's home node.",
   },
+  'job-ambiguous': {
+    kind: 'not-permitted',
+    message: ({ pid, jobs }: { pid: number; jobs: string }) =>
+      `several jobs with the PID ${pid} await a restart (${jobs})`,
+    advice: () =>
+      "Run the command as the job's user. To choose among one user's jobs, run `restart DIRECTORY` as root, which rolls back no files.",
+    summary: 'A job that awaits its restart does not hold its PID, so a later job can get the same PID.',
+    remedy: "Run the command as the job's user, or restart the job as root with `restart`.",
+  },
   'job-restart-stalled': {
     kind: 'busy',
     message: () =>

@@ -204,6 +204,7 @@ describe('a restart after the home node has failed', () => {
       { prepare: () => Promise.resolve(ok({ images: tempPath('copy/images'), args: [] })) },
       { manifest: { pid: 7, uid: 0, user, channels: [], members: [] }, directory: images } as never,
       { appended, listOtherJobsFiles: () => Promise.resolve([]), diedByMs: 5000, keepsFiles },
+      { id: 'job' },
     );
     return result.ok ? result.value : result.error;
   }

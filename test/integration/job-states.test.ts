@@ -67,12 +67,9 @@ async function startAgent(processes: readonly { readonly outerPid: number }[] = 
     agent as never,
     { restarts: {}, frozenTrees: { containsProcess: () => false } } as never,
   );
-  await eventually(
-    () => Promise.resolve(jobs['unreadPids'].size),
-    (count) => count === 0,
-  );
-  const job = jobs['jobs'].get(PID);
+  const job = jobs['jobs'].get(RECORD.id);
   if (job === undefined) throw new Error('the job is not stored');
+  await eventually(() => Promise.resolve(!job.isUnread), Boolean);
   return { jobs, job };
 }
 
@@ -88,7 +85,7 @@ test('a job stays lost until its restart is on disk, and no longer', async () =>
 });
 
 test("keeps a killed stream holder's socket until the loss is on disk", async () => {
-  const socket = streamSocketPath(scratch.path, PID, 0);
+  const socket = streamSocketPath(scratch.path, RECORD, 0);
   writeFileSync(socket, '');
   const observations: boolean[] = [];
   jest.spyOn(JobStore.prototype, 'recordLoss').mockImplementation(() => {
@@ -153,6 +150,7 @@ test.each([
     BEFORE_LOSS,
     [processOf(OTHER, BEFORE_LOSS), processOf(OTHER + 1, AFTER_LOSS, { parentOuterPid: OTHER })],
   ],
+  ["a new process with the lost job's PID", true, undefined, [processOf(PID, AFTER_LOSS)]],
   ['a guest that has just arrived', false, undefined, [processOf(OTHER, AFTER_LOSS, { kind: 'guest' })]],
 ])(
   "%s with a lost job's command counts as a rerun: %p",
@@ -160,6 +158,8 @@ test.each([
     const { jobs, job } = await startAgent(processes);
     jobs['withCurrentCgroup'] = (record) => record;
     if (otherJobTicks !== undefined) jobs['addDiscovered'](processOf(OTHER, otherJobTicks) as never);
+    for (const other of jobs['jobs'].allWithPid(OTHER))
+      await jobs['markRunning'](other, processes[0]?.stat.startTicks ?? 0);
     expect(await jobs['isRerun'](job, { ...LOSS, timeMs: startedMs(AT_LOSS) })).toBe(isRerun);
   },
 );
@@ -198,13 +198,13 @@ test.each([
 ])(
   "the unread output in a lost job's %s precedes the output of the restarted job",
   async (kind, bytes) => {
-    const socket = streamSocketPath(scratch.path, PID, 0);
+    const socket = streamSocketPath(scratch.path, RECORD, 0);
     const all = () =>
       listPids().flatMap((outerPid) => {
         const stat = readStat(outerPid);
         return stat === undefined ? [] : { outerPid, uid: 0, stat };
       });
-    const agent = { config: { paths: { run: scratch.path } }, table: { all, refresh: jest.fn() } } as never;
+    const table = { all, refresh: jest.fn() } as never;
     const startHolder = async (script: string) => {
       const args = [
         `socket=${socket}`,
@@ -223,7 +223,7 @@ test.each([
     makeJobsRunDirectory(scratch.path);
     await startHolder(`dd if=/dev/zero bs=${bytes} count=1 status=none; echo first >&2`);
     await eventually(
-      () => Promise.resolve(isRestartInProgress(agent, PID, 0)),
+      () => Promise.resolve(isRestartInProgress(table, socket)),
       (isRunning) => !isRunning,
       30_000,
     );

@@ -7,6 +7,7 @@ import { checkpointJob } from '../../agent/checkpoint/jobs/checkpoint-job';
 import { listWrittenFilesOfJobs } from '../../agent/checkpoint/jobs/file-rollback';
 import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
 import { Jobs } from '../../agent/checkpoint/jobs/jobs';
+import { readBootId } from '../../agent/platform/linux/proc/machine';
 import { eventually } from '../helpers/eventually';
 import { scratchDirectory } from '../helpers/migration';
 
@@ -84,14 +85,14 @@ test("keeps only the restarted job's own paths from the file lists of other jobs
 test('reads the checkpoints of one job per user at a time when the agent starts', async () => {
   const store = new JobStore(join(scratch.path, 'jobs'));
   for (const [index, uid] of [1000, 1000, 1000, 1001].entries())
-    await store.write({ ...RECORD, id: `job${index}`, pid: RECORD.pid + index, uid, diedByMs: 1 });
+    await store.write({ ...RECORD, id: `job${index}`, pid: RECORD.pid + index, uid, bootId: readBootId() });
   const finish: ((bytes: number) => void)[] = [];
   const prune = jest
     .spyOn(JobStore.prototype, 'pruneCheckpoints')
     .mockImplementation(() => new Promise((resolve) => finish.push(resolve)));
   const agent = {
-    config: { paths: { lib: scratch.path }, survive: { interval: 'auto' } },
-    remoteTrees: { findByProcess: jest.fn(), hasJobCheckpoint: (_pid: number) => false },
+    config: { paths: { lib: scratch.path, run: scratch.path }, survive: { interval: 'auto' } },
+    remoteTrees: { findByProcess: jest.fn(), hasJobCheckpoint: (_pid: number, _startTicks: number) => false },
     peers: { self: { id: 1 }, name: () => 'n1' },
     ...{ fileServers: {}, departureImages: {} },
   };
@@ -99,7 +100,7 @@ test('reads the checkpoints of one job per user at a time when the agent starts'
   expect(new Jobs(agent as never, { restarts: {} } as never)).toBeDefined();
   await setImmediate();
   expect(users()).toEqual([1000, 1001]);
-  expect(agent.remoteTrees.hasJobCheckpoint(RECORD.pid + 2)).toBe(true); // although its turn has not come
+  expect(agent.remoteTrees.hasJobCheckpoint(RECORD.pid + 2, RECORD.startTicks)).toBe(true); // although its turn has not come
   for (const resolve of finish) resolve(0);
   const later = await eventually(
     () => Promise.resolve(users()),

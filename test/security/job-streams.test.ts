@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { restartJob } from '../../agent/checkpoint/jobs/auto-restart';
 import { grantStreamAccess } from '../../agent/checkpoint/jobs/stream-access';
 import { ok } from '../../proto';
+import { eventually } from '../helpers/eventually';
 import { scratchDirectory } from '../helpers/scratch';
 
 const PID = 4_194_304; // above every pid_max
@@ -44,7 +45,9 @@ async function restartJobOf(uid: number, output: string): Promise<void> {
     keepsFiles: true,
   };
   const checkpoint = { manifest, directory: scratch.path };
-  expect(await restartJob(agent as never, restarts, checkpoint as never, files)).toMatchObject({ ok: true });
+  expect(
+    await restartJob(agent as never, restarts, checkpoint as never, files, { id: `job of ${output}` }),
+  ).toMatchObject({ ok: true });
 }
 
 // Returns the output that the user receives, or the code of the refusal.
@@ -58,6 +61,16 @@ test("keeps a job's unread output from another user's later job with the same PI
   await restartJobOf(ANNA, 'secret');
   await restartJobOf(MALLORY, 'other');
   expect([BOB, MALLORY, ANNA].map(attachAs)).toEqual(['job-of-other-user', 'other\n', 'secret\n']);
+}, 60_000);
+
+test("keeps a job's unread output apart from the same user's later job with the same PID", async () => {
+  await restartJobOf(BOB, 'earlier');
+  await restartJobOf(BOB, 'later');
+  expect(attachAs(BOB)).toBe('later\n');
+  await eventually(
+    () => Promise.resolve(attachAs(BOB)),
+    (output) => output === 'earlier\n',
+  );
 }, 60_000);
 
 // The holder stops the client, so that the client reads nothing before the holder has exited.

@@ -7,20 +7,30 @@ import { allowsFailover } from '../../agent/platform/daemon/record-store';
 import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
 import type { HomeRecord } from '../../agent/platform/daemon/record-store';
 import { readBootId } from '../../agent/platform/linux/proc/machine';
+import { readStat } from '../../agent/platform/linux/proc/proc';
 import { scratchDirectory } from '../helpers/migration';
 
-const [USER, ROOT_PID, CHILD_PID] = [51_000, 70_000, 70_001];
+const [USER, ROOT_PID, CHILD_PID] = [51_000, process.pid, 4_194_304];
+const START_TICKS = readStat(ROOT_PID)?.startTicks ?? 0;
 
-test.each([
+test.each<[string, string, number, number, string | undefined, number?]>([
   ['a job that became the user before its checkpoint', readBootId(), USER, CHILD_PID, 'n2'],
   ['a job that became the user after its checkpoint', readBootId(), 0, ROOT_PID, 'n2'],
   ["no dead job of another user whose PID the user's process has taken", 'old', 0, ROOT_PID, undefined],
   ["no job of another user whose child's PID the process has taken", readBootId(), 0, CHILD_PID, undefined],
-])('marks %s', (_case, bootId, checkpointUid, taintedPid, expected) => {
+  [
+    "no lost job of another user whose PID the user's process has taken",
+    readBootId(),
+    0,
+    ROOT_PID,
+    undefined,
+    START_TICKS - 1,
+  ],
+])('marks %s', (_case, bootId, checkpointUid, taintedPid, expected, startTicks = START_TICKS) => {
   const scratch = scratchDirectory();
   try {
     const job: JobRecord = {
-      ...{ id: 'job', pid: ROOT_PID, comm: 'daemon', uid: 0, bootId, startTicks: 1 },
+      ...{ id: 'job', pid: ROOT_PID, comm: 'daemon', uid: 0, bootId, startTicks },
       costMs: 1,
     };
     const checkpoint = join(scratch.path, job.id, String(ROOT_PID), 'v1');

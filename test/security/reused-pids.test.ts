@@ -266,11 +266,10 @@ test("a job that awaits its restart adopts only a process of the job's own user"
     };
     const jobs = new Jobs(agent as never, { restarts: {} } as never);
     const record = { id: `job-${++jobCount}`, pid, uid, bootId: 'earlier' } as never;
-    jobs['add'](record);
     makeJobsRunDirectory(scratch.path);
     symlinkSync(String(startTicks), restoreMarkPath(scratch.path, record));
-    const job = Object.assign(jobs['jobs'].get(pid) ?? {}, { state: 'pending' });
-    await jobs['detectRestart'](job as never);
+    const job = Object.assign(jobs['add'](record), { state: 'pending' });
+    await jobs['detectRestart'](job);
     return job.state === 'running';
   };
   try {

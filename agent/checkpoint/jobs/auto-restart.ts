@@ -1,6 +1,7 @@
 // Restarts a job (a periodically checkpointed process tree) from a checkpoint after its home node has
 // rebooted, or after the job was lost. No user is involved, so the agent starts the restore itself, and the
 // helper krg-job-streams holds the job's standard streams until somebody runs `krgadm attach`.
+import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readlinkSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import type { Readable } from 'node:stream';
@@ -16,7 +17,8 @@ import type { Restarts } from '../restarts';
 import type { StoredCheckpoint, Manifest } from '../store';
 import { readFileSnapshot } from '../read-write-files';
 import { spawn } from '../../platform/linux/child-process';
-import { attempt, readArgs } from '../../platform/linux/proc/proc';
+import { attempt, readArgs, readStat } from '../../platform/linux/proc/proc';
+import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
 import type { AgentContext } from '../../context';
 import { revalidateCredentials } from './accounts';
 import {
@@ -33,6 +35,7 @@ const REPORT_FD = 3; // the descriptor on which krg-restart reports the outcome
 const STREAM_HOLDER_PROGRAM = 'krg-job-streams';
 const RESTART_PROGRAM = 'krg-restart';
 const RESTART_TIMEOUT_MS = 600_000; // a file system may be mounted late during boot
+const ID_HASH_DIGITS = 12; // a whole job ID could exceed the 107 bytes of a socket's path
 const STANDARD_STREAMS = [0, 1, 2] as const;
 const OBSTACLE_PATTERN = /^restart: no rollback: (.*)$/m; // native/restart/roll-back-files.c
 const SUCCESS_PATTERN = /(?:^|\n)ok\n$/;
@@ -48,18 +51,28 @@ export interface JobFiles {
   readonly keepsFiles?: boolean;
 }
 
+/** Returns the directory of the stream sockets and restore marks. */
+export function jobsRunDirectory(runDirectory: string): string {
+  return join(runDirectory, 'jobs');
+}
+
 /** Creates the directory of the stream sockets and restore marks. stream-access.ts explains the mode. */
 export function makeJobsRunDirectory(runDirectory: string): void {
-  mkdirSync(join(runDirectory, 'jobs'), { recursive: true, mode: 0o700 });
+  mkdirSync(jobsRunDirectory(runDirectory), { recursive: true, mode: 0o700 });
 }
 
 /**
- * Returns the path of the socket through which new streams are attached to the job's krg-job-streams. The name
- * includes the job's user, because the socket keeps unread output after the job has exited. The next job at the
- * same path takes that output over, and any user can give a job that PID.
+ * Returns the path of the socket through which new streams are attached to the job's krg-job-streams. The socket
+ * keeps unread output after the job has exited, and the next holder at the same path takes that output over, so
+ * the path is unique to the job. `krgadm attach` finds the socket by the PID and UID in its name.
  */
-export function streamSocketPath(runDirectory: string, pid: number, uid: number): string {
-  return join(runDirectory, 'jobs', `${pid}.${uid}`);
+export function streamSocketPath(
+  runDirectory: string,
+  { id, pid }: Pick<JobRecord, 'id' | 'pid'>,
+  uid: number,
+): string {
+  const idHash = createHash('sha256').update(id).digest('hex').slice(0, ID_HASH_DIGITS);
+  return join(jobsRunDirectory(runDirectory), `${pid}.${uid}.${idHash}`);
 }
 
 /**
@@ -67,7 +80,7 @@ export function streamSocketPath(runDirectory: string, pid: number, uid: number)
  * outlives the agent and the job, so that a job that finishes while no agent runs is not restarted again.
  */
 export function restoreMarkPath(runDirectory: string, { id, restarts = 0 }: JobRecord): string {
-  return join(runDirectory, 'jobs', `${id}.restored-${restarts}`);
+  return join(jobsRunDirectory(runDirectory), `${id}.restored-${restarts}`);
 }
 
 /** Returns the start time of the restored root process, in ticks, or undefined if there is no mark. */
@@ -75,10 +88,19 @@ export function readRestoreMark(runDirectory: string, record: JobRecord): number
   return attempt(() => Number(readlinkSync(restoreMarkPath(runDirectory, record))));
 }
 
+/** Returns whether a process is a krg-restart that performs the job's next restore, automatic or manual. */
+export function isRestorerOf(outerPid: number, runDirectory: string, record: JobRecord): boolean {
+  return (
+    readStat(outerPid)?.comm === RESTART_PROGRAM &&
+    wasStartedByUser(outerPid, 0) &&
+    readArgs(outerPid).includes(`mark=${restoreMarkPath(runDirectory, record)}`)
+  );
+}
+
 /**
  * Restarts a job from a checkpoint. The job runs only if all files that it had open have been rolled back.
  *
- * @param cgroup the cgroup below which the job will run; by default, one of krg's
+ * @param job the job's ID, and the cgroup below which the job will run; by default, one of krg's
  * @returns notes for the user once the job runs, or a refusal if the restart failed or needs a person's
  *   decision
  */
@@ -87,7 +109,7 @@ export async function restartJob(
   restarts: Pick<Restarts, 'prepare'>,
   { manifest, directory }: StoredCheckpoint,
   { appended, listOtherJobsFiles, diedByMs, keepsFiles = false }: JobFiles,
-  cgroup?: string,
+  job: Pick<JobRecord, 'id' | 'cgroup'>,
 ): Promise<Result<string>> {
   const { user, pid } = manifest;
   if (user === null) return refuse('job-needs-root', { directory });
@@ -98,7 +120,7 @@ export async function restartJob(
   if (!credentials.ok) return credentials;
   const prepared = await restarts.prepare(
     { manifest: { ...manifest, user: credentials.value }, directory },
-    cgroup,
+    job.cgroup,
     'parents',
   );
   if (!prepared.ok) return prepared;
@@ -132,7 +154,9 @@ export async function restartJob(
     const takeover = await checkPathOwners(agent, directory, credentials.value);
     if (takeover !== undefined) return takeover;
     const obstacle = keepsFiles ? undefined : await findLostOutput(agent, directory, credentials.value);
-    return obstacle === undefined ? spawnRestart(agent, manifest, [...rollback, ...args]) : { obstacle };
+    return obstacle === undefined
+      ? spawnRestart(agent, job.id, manifest, [...rollback, ...args])
+      : { obstacle };
   });
   if (typeof report === 'object') {
     await removeCopy(images);
@@ -173,40 +197,32 @@ function findStreamHolders(table: AgentContext['table'], socket: string): number
  * restart, or if this agent stopped waiting for the restart. A stream holder without a child only keeps unread
  * output, which the next holder takes over.
  */
-export function isRestartInProgress(
-  agent: Pick<AgentContext, 'config' | 'table'>,
-  pid: number,
-  uid: number,
-): boolean {
-  agent.table.refresh();
-  const holders = findStreamHolders(agent.table, streamSocketPath(agent.config.paths.run, pid, uid));
-  return agent.table.all().some(({ stat }) => holders.includes(stat.ppid));
+export function isRestartInProgress(table: AgentContext['table'], socket: string): boolean {
+  table.refresh();
+  const holders = findStreamHolders(table, socket);
+  return table.all().some(({ stat }) => holders.includes(stat.ppid));
 }
 
 /**
  * Returns whether the krg-job-streams of a restarted job was killed, which the job sees as EOF or SIGPIPE.
  * The holder leaves its socket behind only if the holder or the job's parent, krg-restart, was killed.
  */
-export function wasStreamHolderKilled(
-  agent: Pick<AgentContext, 'config' | 'table'>,
-  pid: number,
-  uid: number,
-): boolean {
-  const socket = streamSocketPath(agent.config.paths.run, pid, uid);
+export function wasStreamHolderKilled(table: AgentContext['table'], socket: string): boolean {
   if (!existsSync(socket)) return false;
-  agent.table.refresh();
+  table.refresh();
   // Check the socket again, because the holder may just have exited normally.
-  return findStreamHolders(agent.table, socket).length === 0 && existsSync(socket);
+  return findStreamHolders(table, socket).length === 0 && existsSync(socket);
 }
 
 // Resolves with krg-restart's report once the job runs or the restore has failed, or with undefined on a
 // timeout.
 async function spawnRestart(
   { config, nativeDirectory }: Pick<AgentContext, 'config' | 'nativeDirectory'>,
+  id: string,
   { pid, uid, channels }: Manifest,
   args: readonly string[],
 ): Promise<string | undefined> {
-  const socket = streamSocketPath(config.paths.run, pid, uid);
+  const socket = streamSocketPath(config.paths.run, { id, pid }, uid);
   makeJobsRunDirectory(config.paths.run);
   const child = spawn(
     join(nativeDirectory, STREAM_HOLDER_PROGRAM),

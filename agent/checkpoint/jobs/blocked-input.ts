@@ -4,7 +4,6 @@
 import { readLockedFile } from '../../platform/linux/proc/exec-locked-entries';
 import { readProcLink, readStat } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
-import { streamSocketPath } from './auto-restart';
 import { existsSync } from 'node:fs';
 
 const READ_SYSCALL_PATTERN = /^0 0x([\da-f]+) /; // /proc/PID/syscall: read(2) and its descriptor
@@ -12,14 +11,16 @@ const READ_SYSCALL_PATTERN = /^0 0x([\da-f]+) /; // /proc/PID/syscall: read(2) a
 /**
  * Returns a message if the job is blocked on its input. Returns undefined if the job is not blocked, or still
  * has its original streams.
+ *
+ * @param socket the path of the job's stream socket
  */
 export function describeBlockedInput(
-  { config, table }: Pick<AgentContext, 'config' | 'table'>,
+  table: AgentContext['table'],
   pid: number,
-  uid: number,
+  socket: string,
 ): string | undefined {
   const root = table.byPid(pid);
-  if (root === undefined || !existsSync(streamSocketPath(config.paths.run, pid, uid))) return undefined;
+  if (root === undefined || !existsSync(socket)) return undefined;
   // The job's parent, krg-restart, has the same standard input as the job had at the restart.
   const input = readProcLink(readStat(root.outerPid)?.ppid ?? 0, 'fd/0');
   const isBlocked = table.treeOf(root).some(({ outerPid }) => {

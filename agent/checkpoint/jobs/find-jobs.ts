@@ -95,7 +95,7 @@ export class LongRunningJobDetector {
 
   /**
    * Grants SURVIVE to eligible processes with at least `afterMs` of CPU time, if a scan is due. `jobs` holds
-   * the PIDs of existing jobs.
+   * the PIDs of the processes that are now the roots of jobs.
    */
   async scan(nowMs: number, afterMs: number, jobs: { has(pid: number): boolean }): Promise<void> {
     if (nowMs < this.nextScanMs) return;

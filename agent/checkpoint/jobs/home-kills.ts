@@ -45,15 +45,15 @@ export function describeHomeKill(status: number, samples: readonly MemorySample[
 export class HomeKillDetector {
   /** Runs only while the node has jobs, because most nodes never have a job. */
   private exits: ExitWatch | undefined;
-  /** By PID. */
-  private roots = new Map<number, WatchedRoot>();
+  /** By job ID. */
+  private roots = new Map<string, WatchedRoot>();
   private samples: MemorySample[] = [];
 
   constructor(private readonly agent: Pick<AgentContext, 'log' | 'nativeDirectory'>) {}
 
   /** Watches exactly these jobs from now on, and samples the node's memory state. Call periodically. */
   poll(jobs: readonly JobRecord[], nowMs: number): void {
-    this.roots = new Map(jobs.map((job) => [job.pid, this.rootOf(job) ?? this.watch(job, nowMs)]));
+    this.roots = new Map(jobs.map((job) => [job.id, this.rootOf(job) ?? this.watch(job, nowMs)]));
     this.samples = this.samples.filter(({ timeMs }) => timeMs > nowMs - HISTORY_MS);
     if (jobs.length === 0) return this.close();
     const { availableBytes, totalBytes } = readMemory();
@@ -69,8 +69,8 @@ export class HomeKillDetector {
     return describeHomeKill(root.status, samples);
   }
 
-  private rootOf({ pid, startTicks }: JobRecord): WatchedRoot | undefined {
-    const root = this.roots.get(pid);
+  private rootOf({ id, startTicks }: JobRecord): WatchedRoot | undefined {
+    const root = this.roots.get(id);
     return root?.startTicks === startTicks ? root : undefined;
   }
 

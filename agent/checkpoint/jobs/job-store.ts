@@ -18,6 +18,7 @@ import type { HomeRecord } from '../../platform/daemon/record-store';
 import { replaceFile, syncDirectory } from '../../platform/daemon/replace-file';
 import { readBootId } from '../../platform/linux/proc/machine';
 import { attempt } from '../../platform/linux/proc/proc';
+import { hasPid } from '../../platform/linux/proc/process-ref';
 import type { RemoteTrees } from '../../migration/trees/remote-trees';
 import type { AppendedFile } from './appended-files';
 import { removeTree } from '../../platform/daemon/private-directory';
@@ -140,7 +141,9 @@ export class JobStore {
   // in the record is not enough either, because a job can change its UID at any time after its discovery.
   private containsAny(record: JobRecord, pids: readonly number[], uid: number): boolean {
     if (!this.checkpointedPids(record).some((pid) => pids.includes(pid))) return false;
-    if (record.uid === uid || (record.bootId === readBootId() && pids.includes(record.pid))) return true;
+    const isRunning =
+      record.bootId === readBootId() && hasPid({ outerPid: record.pid, startTicks: record.startTicks });
+    if (record.uid === uid || (isRunning && pids.includes(record.pid))) return true;
     return this.checkpointNames(record).some((name) => {
       const file = join(this.directoryOf(record), String(record.pid), name, MANIFEST_FILE);
       return attempt(() => (JSON.parse(readFileSync(file, 'utf8')) as Manifest).uid) === uid;

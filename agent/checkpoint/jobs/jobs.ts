@@ -27,7 +27,7 @@ import {
 import { formatBytes, formatMs } from '../../../scheduler/state/format';
 import type { Checkpoints } from '../checkpoints';
 import type { Restarts } from '../restarts';
-import { MANIFEST_FILE, type StoredCheckpoint } from '../store';
+import { MANIFEST_FILE, type Manifest, type StoredCheckpoint } from '../store';
 import { awakeMs } from '../../platform/daemon/awake-clock';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { every } from '../../platform/daemon/ticker';
@@ -46,6 +46,7 @@ import type { AgentContext } from '../../context';
 import {
   restartJob,
   isRestartInProgress,
+  isRestorerOf,
   makeJobsRunDirectory,
   readRestoreMark,
   restoreMarkPath,
@@ -56,6 +57,7 @@ import {
 import { findJobs, hasAncestorIn, LongRunningJobDetector } from './find-jobs';
 import { HomeKillDetector } from './home-kills';
 import { JobStore, type JobRecord, type LossRecord } from './job-store';
+import { JobTable } from './job-table';
 import { describeBlockedInput } from './blocked-input';
 import { UptimeHistory } from './uptime-history';
 import { findPossibleLiveCopy } from './split-brain-check';
@@ -106,6 +108,8 @@ interface Job {
   members: readonly number[];
   /** The UID at the last checkpoint. The process may have changed its UID since the job was discovered. */
   checkpointUid: number;
+  /** True until this agent has read a stored job's checkpoints. The job must not pass for one without any. */
+  isUnread: boolean;
   /** True if the root process was missing at the previous poll. */
   wasMissing: boolean;
   /** True if the undo log has asked for a checkpoint since the last checkpoint began. */
@@ -150,6 +154,20 @@ function deathTimeOf({ record, loss }: Job): number {
   return record.diedByMs ?? loss?.timeMs ?? bootTimeMs();
 }
 
+// Returns whether a manual checkpoint is of a job that awaits a restart, and not of another holder of the job's PID.
+function isManualCheckpointOf(job: Job, { pid, uid, capabilities, timeMs }: Manifest): boolean {
+  return (
+    uid === job.checkpointUid &&
+    hasCapability(setsOfUser(capabilities, pid, uid).effective, 'SURVIVE') &&
+    timeMs >= (job.record.firstStartMs ?? 0) - START_TIME_TOLERANCE_MS &&
+    timeMs <= deathTimeOf(job)
+  );
+}
+
+function awaitsRestart({ state, loss }: Job): boolean {
+  return state === 'pending' || loss !== undefined;
+}
+
 const MIN_EARLY_CHECKPOINT_INTERVAL_MS = 2000; // an untrusted node can report a downtime of 0
 
 // Failed checkpoints keep their backoff, and a job that fills the log quickly still gets most of the time.
@@ -177,9 +195,7 @@ function markPending(job: Job): void {
 }
 
 export class Jobs {
-  private readonly jobs = new Map<number, Job>();
-  /** The stored jobs whose checkpoints this agent has not read yet. Such a job must not pass for one without any. */
-  private readonly unreadPids = new Set<number>();
+  private readonly jobs: JobTable<Job>;
   private readonly store: JobStore;
   private readonly uptimeHistory: UptimeHistory;
   private readonly bootId = readBootId();
@@ -200,6 +216,7 @@ export class Jobs {
     private readonly agent: Dependencies,
     private readonly deps: JobsDeps,
   ) {
+    this.jobs = new JobTable(agent.config.paths.run);
     this.store = openJobStore(agent.config.paths);
     this.uptimeHistory = new UptimeHistory(join(agent.config.paths.lib, 'jobs'));
     this.longRunningDetector = new LongRunningJobDetector(
@@ -221,35 +238,38 @@ export class Jobs {
     };
     agent.remoteTrees.beforeTaint = (record) => this.store.recordTaint(record);
     agent.remoteTrees.beforeLoss = (tree, reason) => this.onTreeLost(tree, reason);
-    agent.remoteTrees.onLostAtHome = (pids, reason, needsDecision) =>
-      void this.markAllLost(pids, agent.peers.self.id, reason, needsDecision);
-    agent.remoteTrees.hasJobCheckpoint = (pid) =>
-      this.unreadPids.has(pid) || (this.jobs.get(pid)?.lastCheckpointMs ?? 0) > 0;
+    agent.remoteTrees.onLostAtHome = (processes, reason, needsDecision) =>
+      this.markAllLost(this.startedJobsAmong(processes), agent.peers.self.id, reason, needsDecision);
+    agent.remoteTrees.hasJobCheckpoint = (pid, startTicks) => {
+      const job = this.jobs.findByRoot(pid, startTicks);
+      return job !== undefined && (job.isUnread || job.lastCheckpointMs > 0);
+    };
     agent.remoteTrees.recordJobSettings = (pid, record) => this.recordSettings(pid, record);
     agent.remoteTrees.recordForRestart = (directory, stored) => {
-      const job = this.jobs.get(stored.pid);
-      return job === undefined || !this.isCurrentRoot(job)
+      const job = this.jobs.findByRoot(stored.pid);
+      return job === undefined
         ? stored.capabilities
         : recordForRestart(this.store.directoryOf(job.record), directory, stored);
     };
     // Load the jobs now, because a tree can be found lost as soon as the agent reconnects to the remote
     // nodes.
-    const records = this.store.readAll();
-    for (const record of records) this.adoptRecord(record);
-    this.readCheckpointsOf(records);
+    this.readCheckpointsOf(this.store.readAll().map((record) => this.adoptRecord(record)));
   }
 
   private async recordSettings(pid: number, record: string): Promise<void> {
     // The images with which a job has left home can precede the poll that discovers the job.
-    if (!this.jobs.has(pid) && this.agent.remoteTrees.findByProcess(pid)?.record.checkpoint !== undefined)
+    if (
+      this.jobs.findByRoot(pid) === undefined &&
+      this.agent.remoteTrees.findByProcess(pid)?.record.checkpoint !== undefined
+    )
       for (const process of findJobs(this.agent)) this.addDiscovered(process);
-    const job = this.jobs.get(pid);
-    if (job === undefined || !this.isCurrentRoot(job)) return;
+    const job = this.jobs.findByRoot(pid);
+    if (job === undefined) return;
     const directory = this.store.directoryOf(job.record);
     const settings = { record, version: this.store.latestVersion(job.record) };
     const report = { record, generation: this.agent.remoteTrees.findByProcess(pid)?.record.generation };
     await this.settingsWrites.runExclusive(job.record.uid, async () => {
-      const hasEnded = this.jobs.get(pid) !== job;
+      const hasEnded = this.jobs.get(job.record.id) !== job;
       if (hasEnded || isOutdated(report, job.storedSettings)) return;
       if (!existsSync(directory)) await this.store.write(job.record);
       await writeChangedSettings(directory, settings);
@@ -257,18 +277,22 @@ export class Jobs {
     });
   }
 
-  // Returns whether the holder of the job's PID is the job, and not another user's process that has taken the PID.
-  private isCurrentRoot(job: Job): boolean {
+  // Returns the remote tree that contains the job's root process, and never the tree of a later holder of the PID.
+  private remoteTreeOf(job: Job): RemoteTree | undefined {
     const { pid } = job.record;
-    if (job.state !== 'pending') return this.isProcessAlive(job);
-    const restoredTicks = readRestoreMark(this.agent.config.paths.run, job.record);
-    return restoredTicks !== undefined && restoredTicks === readStat(pid)?.startTicks;
+    const tree = this.agent.remoteTrees.findByProcess(pid);
+    return tree !== undefined && this.jobs.findByRoot(pid, tree.record.startTicks?.[pid]) === job
+      ? tree
+      : undefined;
   }
 
   private onTreeLost(tree: RemoteTree, reason: string): void {
     const { fileServers, log, remoteTrees } = this.agent;
-    const { pid, pids, node, fileServer } = tree.record;
-    const jobs = this.markAllLost(pids, node, reason, tree.wasKilled);
+    const { pid, pids, node, fileServer, startTicks } = tree.record;
+    const jobs = this.startedJobsAmong(
+      pids.map((member) => ({ pid: member, startTicks: startTicks?.[member] })),
+    );
+    this.markAllLost(jobs, node, reason, tree.wasKilled);
     // A running neighbor shows that the remote node has killed the tree.
     if (jobs.length === 0 || fileServer === undefined || remoteTrees.neighborsOf(tree).length > 0) return;
     const fencing = fileServers
@@ -277,12 +301,18 @@ export class Jobs {
     for (const job of jobs) job.fencing = fencing;
   }
 
-  // Returns the jobs among the processes.
-  private markAllLost(pids: readonly number[], node: number, reason: string, wasKilled = false): Job[] {
-    const jobs = pids.flatMap((pid) => this.jobs.get(pid) ?? []).filter(({ state }) => state !== 'pending');
+  // Returns the jobs whose roots are among the processes, except pending jobs. The processes may have exited.
+  private startedJobsAmong(
+    processes: readonly { readonly pid: number; readonly startTicks: number | undefined }[],
+  ): Job[] {
+    return processes
+      .flatMap(({ pid, startTicks }) => this.jobs.findByRoot(pid, startTicks) ?? [])
+      .filter(({ state }) => state !== 'pending');
+  }
+
+  private markAllLost(jobs: readonly Job[], node: number, reason: string, wasKilled = false): void {
     const loss = { node: this.agent.peers.name(node), reason, timeMs: Date.now(), wasKilled };
     for (const job of jobs) this.markLost(job, loss);
-    return jobs;
   }
 
   private markLost(job: Job, loss: LossRecord): void {
@@ -307,26 +337,27 @@ export class Jobs {
     };
   }
 
-  private adoptRecord(record: JobRecord): void {
-    this.add(record);
-    const job = this.jobs.get(record.pid);
+  private adoptRecord(record: JobRecord): Job {
+    const job = this.add(record);
     const hasRebooted = record.bootId !== this.bootId;
-    if (job !== undefined && hasRebooted) this.recordDeathTime(job);
-    if (job !== undefined && (hasRebooted || this.isRestored(job))) markPending(job);
+    if (hasRebooted) this.recordDeathTime(job);
+    if (hasRebooted || this.isRestored(job)) markPending(job);
+    return job;
   }
 
   // Reads one job per user at a time. A user chooses the number of jobs, and the size of their manifests and file
   // lists, which together can exceed the heap of every new agent.
-  private readCheckpointsOf(records: readonly JobRecord[]): void {
+  private readCheckpointsOf(jobs: readonly Job[]): void {
     const lastReads = new Map<number, Promise<void>>();
-    for (const record of records) {
-      this.unreadPids.add(record.pid);
+    for (const job of jobs) {
+      const { record } = job;
+      job.isUnread = true;
       const read = (lastReads.get(record.uid) ?? Promise.resolve())
-        .then(() => this.refreshCheckpointInfo(record))
+        .then(() => this.refreshCheckpointInfo(job))
         .catch((error: unknown) =>
           this.agent.log.error({ error: String(error), pid: record.pid }, "cannot read a job's checkpoints"),
         )
-        .then(() => void this.unreadPids.delete(record.pid));
+        .then(() => void (job.isUnread = false));
       lastReads.set(record.uid, read);
     }
   }
@@ -347,25 +378,45 @@ export class Jobs {
       );
   }
 
-  private add(record: JobRecord, firstDelayMs = Infinity): void {
-    this.jobs.set(record.pid, {
+  private add(record: JobRecord, firstDelayMs = Infinity): Job {
+    const job: Job = {
       record,
       plan: { dueMs: performance.now() + Math.min(firstDelayMs, this.intervalMs(record)), failures: 0 },
       ...{ lastCheckpointMs: 0, sizeBytes: 0, command: record.comm, members: [record.pid] },
       checkpointUid: record.uid,
+      isUnread: false,
       keepsFiles: false,
       loss: this.store.readLoss(record),
-      ...{ checkpointNode: this.currentNodeName(record), wasMissing: false, state: 'running', reason: '' },
-    });
+      ...{ checkpointNode: '', wasMissing: false, state: 'running', reason: '' },
+    };
+    this.jobs.add(job);
+    job.checkpointNode = this.currentNodeName(job);
+    return job;
   }
 
-  private addDiscovered({ pid, uid, stat: { comm, startTicks } }: NodeProcess): void {
-    if (this.jobs.has(pid)) return;
+  private addDiscovered(process: NodeProcess): void {
+    const { pid, uid } = process;
+    const { comm, startTicks } = process.stat;
     const { bootId } = this;
     const id = `${bootId}.${startTicks}.${pid}`;
+    const known = this.jobs.get(id) ?? this.jobs.findByRoot(pid, startTicks);
+    if (known !== undefined || this.isBeingRestored(process)) return;
     const record = { id, pid, comm, uid, bootId, startTicks, costMs: INITIAL_COST_ESTIMATE_MS };
     const firstStartMs = startedMs(startTicks);
     this.add(this.withCurrentCgroup({ ...record, firstStartMs }), FIRST_CHECKPOINT_DELAY_MS);
+  }
+
+  // Returns whether the process is the root of a known job whose restore has not left its mark yet.
+  private isBeingRestored(process: NodeProcess): boolean {
+    const { config, table } = this.agent;
+    return this.jobs
+      .allWithPid(process.pid)
+      .filter(awaitsRestart)
+      .some(({ record }) =>
+        hasAncestorIn(table, process, {
+          has: (outerPid) => isRestorerOf(outerPid, config.paths.run, record),
+        }),
+      );
   }
 
   private intervalMs({ costMs }: JobRecord): number {
@@ -375,11 +426,11 @@ export class Jobs {
     );
   }
 
-  private async refreshCheckpointInfo(record: JobRecord): Promise<void> {
+  private async refreshCheckpointInfo(job: Job): Promise<void> {
+    const { record } = job;
     const sizeBytes = await this.store.pruneCheckpoints(record, this.agent.remoteTrees);
     const last = (await this.store.listCheckpoints(record)).at(-1)?.manifest;
-    const job = this.jobs.get(record.pid);
-    if (job === undefined || last === undefined) return;
+    if (last === undefined) return;
     const { timeMs: lastCheckpointMs, node: checkpointNode, command, members, uid: checkpointUid } = last;
     Object.assign(job, { sizeBytes, lastCheckpointMs, checkpointNode, command, members, checkpointUid });
   }
@@ -403,20 +454,40 @@ export class Jobs {
   }
 
   private jobOfTree(pid: number): Job | undefined {
-    const members = this.agent.remoteTrees.get(pid)?.record.pids ?? [];
-    return [pid, ...members].flatMap((treePid) => this.jobs.get(treePid) ?? [])[0];
+    const members = this.agent.remoteTrees.get(pid)?.record.pids ?? [pid];
+    return members.flatMap((member) => this.jobs.findByRoot(member) ?? [])[0];
   }
 
-  /** Lets a job that awaits its restart proceed without a rollback of its files, for root or the job's user. */
+  /**
+   * Lets a job that awaits its restart proceed without a rollback of its files. The PID selects among the caller's
+   * waiting jobs, or among those of all users for root. Refuses a PID that selects several jobs.
+   */
   keepFiles(pid: number, { uid }: Pick<Actor__Output, 'uid'>): KeepFilesReply {
-    const job = this.jobs.get(pid);
-    const tree = this.agent.remoteTrees.findByProcess(pid);
+    const all = this.jobs.allWithPid(pid);
+    const own = all.filter(({ checkpointUid }) => uid === 0 || uid === checkpointUid);
+    if (own.length === 0 && all.length > 0) return { refusal: refusal('process-not-permitted', { pid }) };
+    const waiting = own.filter((job) => job.state === 'pending' || this.waitingTreeOf(job) !== undefined);
+    const [job] = waiting;
     if (job === undefined) return { refusal: refusal('job-not-waiting', { pid }) };
-    if (uid !== 0 && uid !== job.checkpointUid) return { refusal: refusal('process-not-permitted', { pid }) };
-    if (job.state === 'pending') Object.assign(job, { keepsFiles: true, plan: { dueMs: 0, failures: 0 } });
-    else if (tree?.problem !== undefined && !tree.isJoined) tree.keepsFiles = true;
-    else return { refusal: refusal('job-not-waiting', { pid }) };
+    if (waiting.length > 1) {
+      const jobs = waiting.map((other) => `UID ${other.checkpointUid}: ${this.checkpointDirectoryOf(other)}`);
+      return { refusal: refusal('job-ambiguous', { pid, jobs: jobs.join(', ') }) };
+    }
+    const tree = this.waitingTreeOf(job);
+    if (tree === undefined) Object.assign(job, { keepsFiles: true, plan: { dueMs: 0, failures: 0 } });
+    else tree.keepsFiles = true;
     return {};
+  }
+
+  // Returns the job's remote tree if the tree cannot restart after the failure of its node.
+  private waitingTreeOf(job: Job): RemoteTree | undefined {
+    const tree = this.remoteTreeOf(job);
+    return tree?.problem !== undefined && !tree.isJoined ? tree : undefined;
+  }
+
+  // Returns the directory that selects the job's newest checkpoint in `restart DIRECTORY`.
+  private checkpointDirectoryOf({ record }: Job): string {
+    return join(this.store.directoryOf(record), String(record.pid));
   }
 
   /** Admits a caller to the streams of a restarted job. */
@@ -427,18 +498,17 @@ export class Jobs {
   // Schedules an immediate checkpoint after a migration to a remote node. That checkpoint replaces the job's
   // departure images, and the undo logs of its earlier nodes.
   private rescheduleAfterMigration(job: Job): void {
-    const { remoteTrees, peers } = this.agent;
-    const checkpointNode = this.currentNodeName(job.record);
-    if (job.checkpointNode === checkpointNode || remoteTrees.findByProcess(job.record.pid)?.isJoined !== true)
-      return;
+    const { peers } = this.agent;
+    const checkpointNode = this.currentNodeName(job);
+    if (job.checkpointNode === checkpointNode || this.remoteTreeOf(job)?.isJoined !== true) return;
     job.checkpointNode = checkpointNode;
     const dueMs = checkpointNode === peers.self.name ? Infinity : performance.now();
     job.plan = { ...job.plan, dueMs: Math.min(job.plan.dueMs, dueMs) };
   }
 
-  private currentNodeName({ pid }: JobRecord): string {
-    const { remoteTrees, peers } = this.agent;
-    return peers.name(remoteTrees.findByProcess(pid)?.record.node ?? peers.self.id);
+  private currentNodeName(job: Job): string {
+    const { peers } = this.agent;
+    return peers.name(this.remoteTreeOf(job)?.record.node ?? peers.self.id);
   }
 
   private async poll(nowMs: number): Promise<void> {
@@ -454,7 +524,8 @@ export class Jobs {
     for (const job of this.jobs.values())
       if (isUndoLogCheckpointDue(job)) job.plan = { ...job.plan, dueMs: 0 };
     const afterMs = parseDuration(this.agent.config.survive.after);
-    if (afterMs !== undefined) await this.longRunningDetector.scan(nowMs, afterMs, this.jobs);
+    const roots = { has: (pid: number): boolean => this.jobs.findByRoot(pid) !== undefined };
+    if (afterMs !== undefined) await this.longRunningDetector.scan(nowMs, afterMs, roots);
     this.runNextDue(nowMs);
   }
 
@@ -487,9 +558,9 @@ export class Jobs {
     if (needsRestart) this.runNextDue(performance.now());
   }
 
-  private isProcessAlive({ record: { pid, startTicks } }: Job): boolean {
+  private isProcessAlive({ record: { pid, bootId, startTicks } }: Job): boolean {
     const stat = readStat(pid);
-    return stat?.startTicks === startTicks && stat.state !== 'Z';
+    return bootId === this.bootId && stat?.startTicks === startTicks && stat.state !== 'Z';
   }
 
   // Removes a job once its process has been missing in two consecutive polls. When a machine goes down, its
@@ -497,7 +568,7 @@ export class Jobs {
   // outcome of a dump must be known too, because a dump can damage the job.
   private async detectExit(job: Job): Promise<void> {
     const { pid } = job.record;
-    if (this.unreadPids.has(pid) || this.deps.frozenTrees.containsProcess({ pid, outerPid: pid })) return;
+    if (job.isUnread || this.deps.frozenTrees.containsProcess({ pid, outerPid: pid })) return;
     const isAlive = this.isProcessAlive(job);
     const hasExited = !isAlive && job.wasMissing && job.state !== 'checkpointing';
     job.wasMissing = !isAlive;
@@ -508,12 +579,16 @@ export class Jobs {
   }
 
   // The socket is the only evidence of the loss until the loss has been recorded.
-  private detectKilledStreamHolder({ record: { pid }, checkpointUid, loss }: Job): void {
-    const { config, peers } = this.agent;
-    if (!wasStreamHolderKilled(this.agent, pid, checkpointUid)) return;
-    if (loss === undefined)
-      this.markAllLost([pid], peers.self.id, 'krg-job-streams or krg-restart was killed');
-    rmSync(streamSocketPath(config.paths.run, pid, checkpointUid), { force: true });
+  private detectKilledStreamHolder(job: Job): void {
+    const socket = this.streamSocketOf(job);
+    if (!wasStreamHolderKilled(this.agent.table, socket)) return;
+    if (job.loss === undefined)
+      this.markAllLost([job], this.agent.peers.self.id, 'krg-job-streams or krg-restart was killed');
+    rmSync(socket, { force: true });
+  }
+
+  private streamSocketOf({ record, checkpointUid }: Job): string {
+    return streamSocketPath(this.agent.config.paths.run, record, checkpointUid);
   }
 
   // Keeps the checkpoints of a job that was killed for lack of memory, and removes any other job that has ended.
@@ -521,10 +596,10 @@ export class Jobs {
     const { record } = job;
     const kill = job.lastCheckpointMs > 0 ? this.killDetector.describe(record) : undefined;
     if (kill !== undefined) {
-      this.markAllLost([record.pid], this.agent.peers.self.id, kill, true);
+      this.markAllLost([job], this.agent.peers.self.id, kill, true);
       return markPending(job);
     }
-    this.jobs.delete(record.pid);
+    this.jobs.delete(record);
     await this.store.remove(record);
     if (job.lastCheckpointMs > 0)
       this.agent.journal.add('note', `${record.pid} (${record.comm}) exited: checkpoints removed`);
@@ -548,16 +623,13 @@ export class Jobs {
 
   // Returns the path of the restore mark if the checkpoint belongs to a job that awaits a restart. Both the job's
   // periodic checkpoints and its user's manual checkpoints count.
-  private restoreMarkOf({
-    directory,
-    manifest: { pid, uid, capabilities },
-  }: StoredCheckpoint): string | undefined {
-    const job = this.jobs.get(pid);
-    if (job === undefined || (job.state !== 'pending' && job.loss === undefined)) return undefined;
-    const isOfJob =
-      directory.startsWith(`${this.store.directoryOf(job.record)}/`) ||
-      (uid === job.checkpointUid && hasCapability(setsOfUser(capabilities, pid, uid).effective, 'SURVIVE'));
-    if (!isOfJob) return undefined;
+  private restoreMarkOf({ directory, manifest }: StoredCheckpoint): string | undefined {
+    const jobs = this.jobs.allWithPid(manifest.pid);
+    const owner = jobs.find(({ record }) => directory.startsWith(`${this.store.directoryOf(record)}/`));
+    const candidates =
+      owner === undefined ? jobs.filter((job) => isManualCheckpointOf(job, manifest)) : [owner];
+    const [job, ...others] = candidates.filter(awaitsRestart);
+    if (job === undefined || others.length > 0) return undefined;
     makeJobsRunDirectory(this.agent.config.paths.run);
     return restoreMarkPath(this.agent.config.paths.run, job.record);
   }
@@ -578,9 +650,9 @@ export class Jobs {
     const isFirst = job.lastCheckpointMs === 0;
     job.record = record;
     await this.store.write(record);
-    await this.refreshCheckpointInfo(record);
+    await this.refreshCheckpointInfo(job);
     // The replay buffer may have filled again during the writes above. A deputy reports a full buffer only once.
-    const isFullAgain = agent.remoteTrees.findByProcess(record.pid)?.isReplayBufferFull === true;
+    const isFullAgain = this.remoteTreeOf(job)?.isReplayBufferFull === true;
     this.reschedule(job, 'saved', note, isFullAgain ? 0 : undefined);
     if (isFirst) this.journalFirstCheckpoint(job, downtimeMs);
   }
@@ -610,7 +682,7 @@ export class Jobs {
     if (job.reason !== message && (job.state === 'pending' || this.isProcessAlive(job)))
       this.agent.journal.add('refused', `${pid} (${comm}) ${actionText}: ${message}`);
     this.reschedule(job, 'failed', message);
-    const tree = this.agent.remoteTrees.findByProcess(pid);
+    const tree = this.remoteTreeOf(job);
     if (tree?.isReplayBufferFull === true && tree.isJoined)
       this.agent.remoteTrees.endCheckpoint(tree.record.pid, undefined, true);
   }
@@ -630,7 +702,7 @@ export class Jobs {
   // checkpoint.
   private async restart(job: Job): Promise<void> {
     const { record } = job;
-    if (isRestartInProgress(this.agent, record.pid, job.checkpointUid) || this.isRestored(job))
+    if (isRestartInProgress(this.agent.table, this.streamSocketOf(job)) || this.isRestored(job))
       return this.reschedule(job, 'busy', 'restart in progress');
     const checkpoints = await this.store.listCheckpoints(record);
     if (checkpoints.length === 0) return this.removeUnlessCheckpointed(job);
@@ -652,7 +724,7 @@ export class Jobs {
         job,
         refusal('checkpoint-manifest-unreadable', { directory, file: MANIFEST_FILE }),
       );
-    this.jobs.delete(job.record.pid);
+    this.jobs.delete(job.record);
     return this.store.remove(job.record);
   }
 
@@ -707,7 +779,7 @@ export class Jobs {
     const runsAsRoot = checkpoints.at(-1)?.manifest.user === null;
     const obstacle = restartObstacleOf(job.loss, runsAsRoot, this.restartCgroupOf(job.record));
     if (obstacle === undefined) return false;
-    const directory = join(this.store.directoryOf(job.record), String(job.record.pid));
+    const directory = this.checkpointDirectoryOf(job);
     this.recordFailure(job, refusal('job-lost', { ...job.loss, obstacle, directory }));
     return true;
   }
@@ -718,11 +790,12 @@ export class Jobs {
     const { files, table } = this.agent;
     table.refresh();
     const sinceMs = timeMs - START_TIME_TOLERANCE_MS;
-    const olderJobs = new Set(
-      [...this.jobs.values()].flatMap(({ record: { pid, firstStartMs = 0 } }) =>
-        firstStartMs < sinceMs ? pid : [],
-      ),
-    );
+    const olderJobs = {
+      has: (pid: number): boolean => {
+        const job = this.jobs.findByRoot(pid, table.byOuterPid(pid)?.stat.startTicks);
+        return job !== undefined && (job.record.firstStartMs ?? 0) < sinceMs;
+      },
+    };
     const newer = table
       .all()
       .filter(
@@ -752,7 +825,13 @@ export class Jobs {
     const { directory, manifest } = checkpoint;
     const capabilities = recordForRestart(this.store.directoryOf(record), directory, manifest);
     const current = { ...checkpoint, manifest: { ...manifest, capabilities } };
-    return restartJob(this.agent, this.deps.restarts, current, { ...files, appended }, cgroup);
+    return restartJob(
+      this.agent,
+      this.deps.restarts,
+      current,
+      { ...files, appended },
+      { id: record.id, cgroup },
+    );
   }
 
   private async markRunning(job: Job, startTicks: number, note = ''): Promise<void> {
@@ -794,25 +873,24 @@ export class Jobs {
 
   private toJobMessage(job: Job, now: { readonly ms: number; readonly unixMs: number }): ShownJob {
     const { record, plan, lastCheckpointMs, sizeBytes, members, command } = job;
-    const { remoteTrees, peers } = this.agent;
+    const tree = this.remoteTreeOf(job);
     const waitReason =
       job.state === 'pending'
         ? undefined
-        : (remoteTrees.findByProcess(record.pid)?.describeOutage() ??
-          describeBlockedInput(this.agent, record.pid, job.checkpointUid));
+        : (tree?.describeOutage() ??
+          describeBlockedInput(this.agent.table, record.pid, this.streamSocketOf(job)));
     return {
       ...{ pid: record.pid, uid: record.uid, command, sizeBytes, treePids: [...members] },
-      node:
-        job.state === 'pending' ? 0 : (remoteTrees.findByProcess(record.pid)?.record.node ?? peers.self.id),
+      node: job.state === 'pending' ? 0 : (tree?.record.node ?? this.agent.peers.self.id),
       checkpointAgeMs: lastCheckpointMs === 0 ? 0 : Math.max(1, now.unixMs - lastCheckpointMs),
       nextCheckpointMs: Math.max(1, plan.dueMs - now.ms),
       state: waitReason === undefined ? job.state : 'waiting',
-      reason: waitReason ?? [this.describeKills(record), job.reason].filter(Boolean).join('; '),
+      reason: waitReason ?? [this.describeKills(tree), job.reason].filter(Boolean).join('; '),
     };
   }
 
-  private describeKills({ pid }: JobRecord): string {
-    const kills = this.agent.remoteTrees.findByProcess(pid)?.record.kills;
+  private describeKills(tree: RemoteTree | undefined): string {
+    const kills = tree?.record.kills;
     if (kills === undefined || kills.count > MAX_RESTARTS_AFTER_KILLS) return '';
     const node = this.agent.peers.name(kills.node);
     return `killed on ${node} (${kills.reason}): restart ${kills.count} of at most ${MAX_RESTARTS_AFTER_KILLS}`;

@@ -3,11 +3,11 @@
 // a hard link to the socket, which has a secret name and expires.
 import { randomUUID } from 'node:crypto';
 import { linkSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { AttachReply } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import { attempt } from '../../platform/linux/proc/proc';
-import { streamSocketPath } from './auto-restart';
+import { jobsRunDirectory } from './auto-restart';
 
 const LINK_DIRECTORY = 'attach';
 const LINK_LIFETIME_MS = 30_000;
@@ -15,12 +15,14 @@ const LINK_LIFETIME_MS = 30_000;
 /** The latest link to each socket, by the socket's path. */
 const links = new Map<string, { readonly path: string; readonly timer: NodeJS.Timeout }>();
 
-/** Serves the Attach RPC for the user `uid`. Revokes the job's previous link. */
+/**
+ * Serves the Attach RPC for the user `uid`. If several of the user's jobs have had the PID, selects the job that
+ * has restarted last, because the other jobs have ended. Revokes the job's previous link.
+ */
 export function grantStreamAccess(runDirectory: string, pid: number, uid: number): AttachReply {
-  const own = streamSocketPath(runDirectory, pid, uid);
-  const sockets = listSockets(dirname(own), pid);
+  const sockets = listSockets(jobsRunDirectory(runDirectory), pid);
   if (sockets.length === 0) return { refusal: refusal('job-has-no-streams') };
-  const socket = uid === 0 ? sockets[0] : sockets.find((path) => path === own);
+  const socket = sockets.find((path) => uid === 0 || basename(path).startsWith(`${pid}.${uid}.`));
   if (socket === undefined) return { refusal: refusal('job-of-other-user') };
   revoke(socket);
   const directory = join(runDirectory, LINK_DIRECTORY);

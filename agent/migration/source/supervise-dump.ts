@@ -63,11 +63,15 @@ async function loseDamagedJob(
   const guest = isOriginal ? undefined : guests.get(pid);
   // CRIU has left the guest thawed, so only the shim can keep a job without a lease from running.
   await guest?.resumeStreams();
-  const pids = processes.map((process) => process.pid);
-  const isJob = guest?.isRestartable === true || pids.some(remoteTrees.hasJobCheckpoint);
+  // A crashed process no longer holds its PID. A guest's start time is not that of its deputy.
+  const isJob =
+    guest?.isRestartable === true ||
+    processes.some((process) =>
+      remoteTrees.hasJobCheckpoint(process.pid, isOriginal ? process.startTicks : undefined),
+    );
   if (!isJob || !(await awaitCrash(processes))) return;
   if (isOriginal) {
-    remoteTrees.onLostAtHome(pids, LOSS_REASON, !wasSupervised);
+    remoteTrees.onLostAtHome(processes, LOSS_REASON, !wasSupervised);
     await Cgroups.kill(tree.freezeCgroup);
   } else if (guest !== undefined && guests.get(pid) === guest) await guests.kill(guest, LOSS_REASON);
 }

@@ -100,14 +100,22 @@ export class RemoteTrees {
    * Called when krg has lost processes that never left this node. With `needsDecision`, a job among the processes
    * keeps its checkpoints but does not restart automatically. Must not throw. Set by the checkpoint module.
    */
-  onLostAtHome: (pids: readonly number[], reason: string, needsDecision: boolean) => void = () => undefined;
+  onLostAtHome: (
+    processes: readonly { pid: number; startTicks: number }[],
+    reason: string,
+    needsDecision: boolean,
+  ) => void = () => undefined;
   /**
    * The trees of which a whole process group was killed. Only one deputy of a group has a sentinel, and that
    * deputy's death is not always the last to be noticed.
    */
   private readonly groupKilledTrees = new WeakSet<RemoteTree>();
-  /** Returns whether a process is a job with a checkpoint. Set by the checkpoint module. */
-  hasJobCheckpoint: (pid: number) => boolean = () => false;
+  /**
+   * Returns whether a process is a job with a checkpoint. Set by the checkpoint module.
+   *
+   * @param startTicks the start time of the original process or its deputy; by default, of the PID's current holder
+   */
+  hasJobCheckpoint: (pid: number, startTicks?: number) => boolean = () => false;
   /**
    * Durably notes the new capability record of a process, if the process is a job. Rejects on a disk error. Set by
    * the checkpoint module.
@@ -366,7 +374,8 @@ export class RemoteTrees {
   private track(record: HomeRecord): RemoteTree {
     const tree = new RemoteTree(record, this.sockets, this.appended, this.peers, this.limits, this.log);
     tree.barriers = () => this.barriersOf(tree.record);
-    tree.hasJobCheckpoint = () => tree.record.pids.some((pid) => this.hasJobCheckpoint(pid));
+    tree.hasJobCheckpoint = () =>
+      tree.record.pids.some((pid) => this.hasJobCheckpoint(pid, tree.record.startTicks?.[pid]));
     tree.holdsOutput = () => this.holdsOutput(tree);
     this.trees.set(record.pid, tree);
     tree.signalParent = (signal) => this.signalParent(tree, signal);

@@ -357,7 +357,8 @@ async function checkRebootSafe(
     (process) => treeHomeOf(process) === id && (process.autoMigratable || process.node !== id),
   );
   const pids = new Set(homeProcesses.map(({ pid }) => pid));
-  const jobs = new Set(listing.value.jobs.map(({ pid }) => pid));
+  // An unrelated process can have the PID of a pending job.
+  const jobs = new Set(listing.value.jobs.flatMap(({ pid, state }) => (state === 'pending' ? [] : pid)));
   const roots = homeProcesses.filter(({ pid, ppid }) => !pids.has(ppid) && !jobs.has(pid));
   if (roots.length === 0) return undefined;
   const named = roots.slice(0, MAX_LISTED_PROGRAMS).map(({ pid, comm }) => `${pid} (${comm})`);

@@ -1,6 +1,7 @@
 // Tests the restart of jobs (programs that krg checkpoints periodically) after their home node loses power.
 // Each job must either restart automatically and finish correctly, or wait for a user or an administrator to
 // act.
+import { ATTACKER, setprivFor } from '../../helpers/attacker';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 import { refusalText } from '../../helpers/refusal-matchers';
@@ -91,6 +92,19 @@ beforeAll(async () => {
 
 afterAll(() => lab.stop());
 
+// Runs first, while the job of the next test is still counting.
+test("checkpoints a new job while another user's job with the same PID awaits its restart", async () => {
+  const { pid = 0 } = (await waitForJob('4321', (job) => job?.state === 'pending')) ?? {};
+  await runInNode(`until echo ${pid - 1} > /proc/sys/kernel/ns_last_pid
+    setsid ${setprivFor(ATTACKER).join(' ')} krgrun --home --survive sleep 8765 > /dev/null 2>&1 < /dev/null &
+    [ $! = ${pid} ]; do kill $!; done`);
+  const newJob = await waitForJob('8765', (job) => (job?.checkpointAgeMs ?? 0) > 0);
+  expect(newJob?.pid).toBe(pid);
+  await runInNode(`kill ${pid}`);
+  await waitForJob('8765', (job) => job === undefined);
+  expect(await waitForJob('4321', () => true)).toMatchObject({ pid, state: 'pending' });
+}, 90_000);
+
 test('restarts a job that appends to a log, without lost or duplicate lines', async () => {
   await eventually(
     () => runInNode('cat /srv/jobs/result'),
@@ -166,6 +180,7 @@ test("delays the restart while an account is expired, and lets root restart root
   const restartCommand = /restart \/[^\s`]+/.exec(rootJob?.reason ?? '')?.[0] ?? '';
   lab.spawn('n1', ['sh', '-c', restartCommand], { stdin: '' });
   await waitForJob('4321', (job) => job?.state === 'running');
+  expect((await jobs()).filter(({ pid }) => pid === rootJob?.pid)).toHaveLength(1);
 }, 210_000);
 
 test('does not restart a job that was killed', async () => {

@@ -57,14 +57,17 @@ exec COMMAND "$@"
 
 /**
  * Lets the user's delayed restore proceed, and stops CRIU for several of the agent's polls once the job's
- * process has its name back. The agent thus sees a process whose restore can still fail.
+ * process has its name back. The agent thus sees a process whose restore can still fail, and must not take the
+ * process for a new job.
  */
 async function resumeRestoreSlowly(uid: number): Promise<void> {
   const { pid = 0 } = (await waitForJob(uid, (job) => job !== undefined)) ?? {};
-  await runInNode(`until criu=$(pgrep -o -u ${uid} -f '^/bin/sh /srv/criu'); do sleep 0.1; done
+  const listing =
+    await runInNode(`until criu=$(pgrep -o -u ${uid} -f '^/bin/sh /srv/criu'); do sleep 0.1; done
     rm /srv/hold.${uid}
     until [ "$name" = sh ] || [ ! -e /proc/$criu ]; do read -r name < /proc/${pid}/comm; done 2> /dev/null
-    kill -STOP $criu; sleep 3; kill -CONT $criu; true`);
+    kill -STOP $criu; sleep 3; krgadm jobs --json; kill -CONT $criu; true`);
+  expect((JSON.parse(listing) as Job[]).filter((job) => job.pid === pid)).toHaveLength(1);
 }
 
 beforeAll(async () => {
@@ -156,7 +159,7 @@ test('does not restart a job again that was restored and has finished while no a
   await runInNode(`until pgrep -u ${CARL} -f '^/bin/sh /srv/criu'; do sleep 0.1; done
     agent=$(${FIND_AGENT}); kill -STOP $agent
     touch /srv/jobs/finish; rm /srv/hold.${CARL}
-    while [ -e /run/krg/jobs/${pid}.${CARL} ]; do sleep 0.1; done
+    while [ -e /run/krg/jobs/${pid}.${CARL}.* ]; do sleep 0.1; done
     kill -9 $agent; until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done`);
   await waitForJob(CARL, (found) => found === undefined);
   expect(await runInNode('ls /srv/jobs | grep -c ^finished')).toBe('1');

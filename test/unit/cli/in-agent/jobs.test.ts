@@ -24,7 +24,11 @@ let agent: FakeAgent;
 beforeAll(async () => {
   agent = await startFakeAgent({
     jobs: () => ({
-      jobs: [{ ...JOB, pid: 65_700, node: 0, checkpointAgeMs: 0, state: 'pending', reason: 'why' }, JOB],
+      jobs: [
+        { ...JOB, pid: 65_700, node: 0, treePids: [65_616], state: 'pending', reason: 'why' },
+        JOB,
+        { ...JOB, pid: 65_701, checkpointAgeMs: 0, treePids: [] },
+      ],
     }),
     nodes: () => ({ nodes: [sampleNode({ id: 1, name: 'n1' })] }),
     listProcesses: () => ({
@@ -41,13 +45,14 @@ test('prints one line per job, sorted by PID', async () => {
     out: [
       '  PID USER NODE CKPT SIZE NEXT COMMAND      STATE   REASON',
       '65614 root n1   3min  41M 6min ./simulate 7 running',
-      '65700 root -       -  41M 6min ./simulate 7 pending why',
+      '65700 root -    3min  41M 6min ./simulate 7 pending why',
+      '65701 root n1      -  41M 6min ./simulate 7 running',
       '',
     ].join('\n'),
   });
 });
 
-test('krgps shows the checkpoint age for every process of a job', async () => {
+test('krgps shows the checkpoint age for every process of a job, but not for the PIDs of a pending job', async () => {
   expect((await runTool(krgps, ['--no-headers', '-o', 'pid,ckpt,comm'])).out).toBe(
     '65614 3min sim\n65615 3min sim\n65616    - sim\n',
   );

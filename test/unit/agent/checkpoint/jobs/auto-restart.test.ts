@@ -27,6 +27,7 @@ test('removes the copy of the images if the list of open files cannot be read', 
     { prepare } as never,
     { ...found, directory: join(tempDir, 'v1') },
     { appended: [], listOtherJobsFiles: jest.fn(), diedByMs: 0 },
+    { id: 'job' },
   );
   await expect(restarted).rejects.toThrow('files.img');
   native.remove();

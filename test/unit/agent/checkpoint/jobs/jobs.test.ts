@@ -2,13 +2,16 @@
 import { checkpointJob } from '../../../../../agent/checkpoint/jobs/checkpoint-job';
 import { Jobs } from '../../../../../agent/checkpoint/jobs/jobs';
 import { pickNextJob } from '../../../../../agent/checkpoint/policy/checkpoint-schedule';
+import { readBootId } from '../../../../../agent/platform/linux/proc/machine';
+import { readStat } from '../../../../../agent/platform/linux/proc/proc';
 import { ok } from '../../../../../proto';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
 jest.mock('../../../../../agent/checkpoint/jobs/checkpoint-job');
 
-const PID = 2 ** 22; // above every PID
-const RECORD = { id: 'job', pid: PID, comm: 'cat', uid: 0, bootId: '', startTicks: 1, costMs: 1 };
+const PID = process.pid;
+const ROOT = { pid: PID, bootId: readBootId(), startTicks: readStat(PID)?.startTicks ?? 0 };
+const RECORD = { ...ROOT, id: 'job', comm: 'cat', uid: 0, costMs: 1 };
 
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
@@ -26,7 +29,10 @@ test.each([true, false])(
       remoteTrees: { get: () => tree, findByProcess: () => tree },
       peers: { name: String, self: { id: 1 } },
     };
-    const jobs = new Jobs(agent as never, { restarts: {} } as never);
+    const jobs = new Jobs(
+      agent as never,
+      { restarts: {}, frozenTrees: { isInFreezer: () => true } } as never,
+    );
     jobs['add'](RECORD);
     jest.mocked(checkpointJob).mockImplementation(() => {
       tree.isReplayBufferFull = isFull;

@@ -2,7 +2,7 @@
 // interrupts, a drain that another administrator has started, and nodes that fail. A node is drained before
 // it reboots, and its guests (processes that started on other nodes) migrate back afterwards.
 import { guestRange, localRange } from '../../../../../proto/pid';
-import type { DrainEvent, NodeStatus, ProcessList } from '../../../../../proto';
+import type { DrainEvent, Job, NodeStatus, ProcessList } from '../../../../../proto';
 import { withAgent } from '../../../../../cli/standalone/connection';
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
 import { updateAll } from '../../../../../cli/standalone/krgadm/image-update';
@@ -19,6 +19,7 @@ let actions: string[];
 let event: DrainEvent;
 let interruptAt: 'boot' | 'return' | undefined;
 let list: () => ProcessList;
+let jobs: Job[];
 let isDrained: boolean;
 let thirdNode: NodeStatus;
 let remoteCount: number;
@@ -44,6 +45,7 @@ beforeAll(async () => {
     },
     config: () => ({ values: [{ key: 'node.id', value: '1' }] }),
     listProcesses: () => list(),
+    jobs: () => ({ jobs }),
     power: ({ action }) => (actions.push(action), {}),
     migrate: () => {
       if (interruptAt === 'return') process.emit('SIGINT');
@@ -59,7 +61,7 @@ beforeAll(async () => {
   });
 });
 beforeEach(() => {
-  [actions, event, interruptAt] = [[], GUEST, undefined];
+  [actions, event, interruptAt, jobs] = [[], GUEST, undefined, []];
   [list, isDrained, thirdNode, remoteCount] = [() => ({}), false, { state: 'online' }, 0];
 });
 afterEach(() => jest.restoreAllMocks());
@@ -128,6 +130,15 @@ describe('the check for processes that a reboot would kill', () => {
   ])('ignores the silence of %s', async (_label, status) => {
     thirdNode = status;
     silence('n3');
+    await expectReboot();
+  });
+
+  test("does not take a process with a pending job's PID for that job", async () => {
+    list = () => ({ processes: [OWN_PROCESS] });
+    const job = { pid: OWN_PROCESS.pid, uid: 1000, checkpointAgeMs: 1 };
+    jobs = [{ ...job, state: 'pending' }];
+    await expectRefusal('reboot-would-kill', '(sim)');
+    jobs.push({ ...job, state: 'running' });
     await expectReboot();
   });
 
