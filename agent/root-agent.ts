@@ -102,6 +102,7 @@ import { LimitSync } from './migration/trees/limit-sync';
 import { AttributeSync } from './migration/trees/attribute-sync';
 import { ProcessTable, type NodeProcess } from './platform/linux/process-table';
 import { MigrationRequests } from './api/processes/migration-requests';
+import { PidHolders } from './api/processes/pid-holders';
 import { ProcessRequests } from './api/processes/process-requests';
 import { FileServers } from './migration/sandbox/file-servers';
 import { HomeLocks } from './migration/sandbox/home-locks';
@@ -383,6 +384,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     capabilities,
     (pid) => balancer.loadOf(pid),
     {
+      directSignals,
       frozenTrees,
       incomingMigrations,
       postcopyClient,
@@ -560,7 +562,9 @@ async function serve(
       remember: false,
     }),
   );
+  const pidHolders = new PidHolders(agent.peers, requests);
   const services = {
+    pidHolders,
     requests,
     migrations,
     drainService,
@@ -574,9 +578,9 @@ async function serve(
       (process) => components.queue.waitReasonOf(process) ?? components.memoryGuard.holdReasonOf(process.pid),
     ),
     membership: membership.requests,
-    signals: new Signals(agent, attributeSync, components.directSignals),
+    signals: new Signals(agent, attributeSync, components.directSignals, pidHolders),
     history: new HistoryRequests(agent.config, agent.peers, components.accounting.history),
-    waits: new ProcessWaits(agent, components.directSignals),
+    waits: new ProcessWaits(agent, components.directSignals, pidHolders),
     power: new PowerControl(agent, drainService, () => jobs.checkpointAll()),
     inventory: new Inventory(agent.peers, (id) => gossip.failureDetector.isReachable(id)),
     progress: new ProgressRequests(agent, { ...components, checkpoints }),

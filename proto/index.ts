@@ -156,6 +156,7 @@ export type * from './generated/krg/JoinReply';
 export type * from './generated/krg/JoinRequest';
 export type * from './generated/krg/AttachReply';
 export type * from './generated/krg/KeepFilesReply';
+export type * from './generated/krg/ListedProcess';
 export type * from './generated/krg/ListRequest';
 export type * from './generated/krg/LoadReport';
 export type * from './generated/krg/LoadWindow';

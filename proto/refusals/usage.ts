@@ -327,6 +327,13 @@ export const USAGE_REFUSALS = {
     summary: '`krgsh` was given several nodes and no command.',
     remedy: 'Specify a command, or a single node.',
   },
+  'pid-ambiguous': {
+    kind: 'busy',
+    message: ({ pid, nodes }: { pid: number; nodes: string }) =>
+      `PID ${pid} belongs to a different process on each of ${nodes}`,
+    summary: 'Several processes that guests have forked have that PID.',
+    remedy: "Select the process by user or name with `krgpkill`, or use the PID of its tree's root.",
+  },
   'pid-not-found': {
     kind: 'not-found',
     message: ({ pid }: { pid: number }) => `there is no process ${pid}`,

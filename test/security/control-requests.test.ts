@@ -26,8 +26,10 @@ function kill(targets: { kind: string; id: number }[]): ReturnType<Signals['actL
     agent as never,
     {} as never,
     new DirectSignals(agent as never, {} as never, () => false),
+    {} as never,
   );
-  return signals.actLocally({ action: 'kill', value: 0, actor: ACTOR, targets });
+  const bareTargets = targets.map((target) => ({ ...target, listed: null }));
+  return signals.actLocally({ action: 'kill', value: 0, actor: ACTOR, targets: bareTargets });
 }
 
 afterAll(() => scratch.remove());

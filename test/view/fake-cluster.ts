@@ -499,6 +499,6 @@ function fakeProcess(
       allow: [],
       deny: [],
     },
-    ...{ progress: 0, noAutoReason: '', isKrg: false },
+    ...{ progress: 0, noAutoReason: '', isKrg: false, isFrozenCopy: false },
   };
 }

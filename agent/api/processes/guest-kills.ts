@@ -144,7 +144,7 @@ export class GuestKills {
   }
 
   private async send(node: number, id: number, value: number, actor: Actor__Output): Promise<Outcome> {
-    const request = { action: 'kill', value, actor, targets: [{ kind: 'process', id }] };
+    const request = { action: 'kill', value, actor, targets: [{ kind: 'process', id, listed: null }] };
     const reply = await this.signals.request(node, request);
     if (!reply.ok) return reply.error.code === 'peer-call-failed' ? 'failed' : 'unreachable';
     const { errno = EIO, message = '' } = reply.value.results?.[0] ?? {};

@@ -14,7 +14,9 @@ import type { RootAgentContext } from '../../root-context';
 import type { EnclosingGuest } from '../../migration/trees/guests';
 import type { PostcopyClient } from '../../migration/target/postcopy-client';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
-import type { FrozenTrees } from '../../migration/source/frozen-trees';
+import { isForkedByGuest } from '../../cluster/rpc/process-claims';
+import type { DirectSignals } from '../../migration/source/direct-signals';
+import type { FrozenTree, FrozenTrees } from '../../migration/source/frozen-trees';
 import { processRelationsOf, clusterVisiblePid } from '../../migration/trees/process-relations';
 import { isNestedRoot } from '../../migration/trees/nested-trees';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
@@ -72,6 +74,7 @@ function formatState(letters: string, isInDoubt: boolean, isPostcopyActive: bool
 
 /** The components that track process trees in the middle of a migration. */
 export interface MigrationState {
+  readonly directSignals: Pick<DirectSignals, 'isProvisional'>;
   readonly frozenTrees: FrozenTrees;
   readonly incomingMigrations: IncomingMigrations;
   readonly postcopyClient: PostcopyClient;
@@ -109,11 +112,13 @@ export class ProcessListing {
         : candidates.filter(
             (process) => wantedPids.has(this.clusterPid(process)) || isRelated?.(process) === true,
           );
+    const frozenCopies = new Set(selected.filter((process) => this.isFrozenCopy(process)));
     const args = await this.agent.files.procMemory.arguments(selected);
     const rows = selected.map((process, index) => ({
       ...this.toRow(process),
       ...this.unreachableRowFields(process),
       args: args[index] ?? [],
+      isFrozenCopy: frozenCopies.has(process),
       ...this.agent.tasks.rowOf(this.clusterPid(process)),
     })); // For a task, `rowOf` overrides the row of the local krgrun process with the task's real location.
     if (request.withReasons)
@@ -273,15 +278,25 @@ export class ProcessListing {
    * state is searched first.
    */
   waitReasonOf(process: NodeProcess): string | undefined {
-    const frozenTree = this.migrationState.frozenTrees
-      .all()
-      .find(({ record }) =>
-        record.processes.some((treeProcess) => treeProcess.outerPid === process.outerPid),
-      );
     return (
-      frozenTree?.problem ??
+      this.frozenTreeOf(process)?.problem ??
       this.migrationState.incomingMigrations.problemOf(process.pid) ??
       this.leaseWaitReason(process)
+    );
+  }
+
+  private frozenTreeOf({ outerPid }: NodeProcess): FrozenTree | undefined {
+    return this.migrationState.frozenTrees
+      .all()
+      .find(({ record }) => record.processes.some((treeProcess) => treeProcess.outerPid === outerPid));
+  }
+
+  // Lets pid-holders.ts distinguish the two copies of a migrating process from two processes with the same PID.
+  private isFrozenCopy(process: NodeProcess): boolean {
+    return (
+      isForkedByGuest(process.pid) &&
+      (this.frozenTreeOf(process) !== undefined ||
+        this.migrationState.directSignals.isProvisional(process.outerPid))
     );
   }
 

@@ -11,9 +11,11 @@ import type {
   ControlRequest__Output,
   ControlResult,
   ControlTarget__Output,
+  Process,
   Result,
 } from '../../../proto';
-import { failure } from '../../../proto/errors';
+import { failure, formatRefusal } from '../../../proto/errors';
+import { isForkedByGuest } from '../../cluster/rpc/process-claims';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { execFile } from '../../platform/linux/child-process';
 import { homeUidOf } from '../../platform/linux/mapped-users';
@@ -24,6 +26,7 @@ import type { AttributeSync } from '../../migration/trees/attribute-sync';
 import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 import { createGroupResolver, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
+import { matchListed, type PidHolders } from './pid-holders';
 
 type Dependencies = Pick<
   AgentContext,
@@ -54,6 +57,16 @@ const RENICE_TARGET_KINDS = [...KILL_TARGET_KINDS, 'user'];
 /** The result for each target. A target without an entry was not found. */
 type ResultsByTarget = ReadonlyMap<ControlTarget__Output, ControlResult>;
 
+/** How to reach the process that a target means. */
+interface Route {
+  /** The target to send, which names the process's user if the user is known. */
+  readonly target: ControlTarget__Output;
+  /** The only node to ask, if a process on another node has the same PID. */
+  readonly node?: number | undefined;
+  /** Set if the target is not to be sent at all. */
+  readonly failure?: ControlResult;
+}
+
 /** A target on this node. */
 interface LocalTarget {
   /** The PID, group ID or user ID for the kernel. */
@@ -69,6 +82,7 @@ export class Signals {
     private readonly agent: Dependencies,
     private readonly priorities: AttributeSync,
     private readonly directSignals: DirectSignals,
+    private readonly pidHolders: PidHolders,
   ) {
     this.threadResolver = new ThreadResolver(agent);
   }
@@ -76,22 +90,52 @@ export class Signals {
   /**
    * Performs a kill or renice request on the home node of each target, or on all nodes if the target is a
    * user. A target that its home node does not know is searched for in the whole cluster. A signal to a
-   * thread ID is sent to the thread's process.
+   * thread ID is sent to the thread's process. A target that can mean several processes fails.
    */
   async actOnCluster(request: ControlRequest__Output): Promise<ControlReply> {
-    const { targets } = request;
+    const routes = await this.findRoutes(request.targets);
+    const onlyNodes = new Map(routes.map(({ target, node }) => [target, node]));
+    const targets = routes.flatMap((route) => (route.failure === undefined ? [route.target] : []));
     const results = new Map(
-      await this.dispatch(request, targets, ({ id }) => responsibleNodeOf(this.agent, id)),
+      await this.dispatch(
+        request,
+        targets,
+        (target) => onlyNodes.get(target) ?? responsibleNodeOf(this.agent, target.id),
+      ),
     );
     const isMissing = (target: ControlTarget__Output): boolean =>
-      target.kind !== 'user' && resultOf(results, target).errno === ESRCH;
+      target.kind !== 'user' &&
+      onlyNodes.get(target) === undefined &&
+      resultOf(results, target).errno === ESRCH;
     let missing = targets.filter(isMissing);
     for (let count = 0; count < MAX_SEARCHES && missing.length > 0; count++) {
       const searchResults = await this.searchAndAct(request, missing);
       for (const [target, result] of searchResults) results.set(target, result);
       missing = [...searchResults.keys()].filter(isMissing);
     }
-    return { results: targets.map((target) => resultOf(results, target)) };
+    return { results: routes.map((route) => route.failure ?? resultOf(results, route.target)) };
+  }
+
+  private async findRoutes(targets: readonly ControlTarget__Output[]): Promise<Route[]> {
+    const holders = await this.pidHolders.find(
+      targets.flatMap(({ kind, id }) => (kind === 'user' ? [] : id)),
+    );
+    return targets.map((target) =>
+      this.routeTo(target, target.kind === 'user' ? [] : (holders.get(target.id) ?? [])),
+    );
+  }
+
+  // Chooses among the processes that have the target's ID. For a group, those processes are its possible leaders.
+  private routeTo(target: ControlTarget__Output, holders: readonly Process[]): Route {
+    const matches = target.listed === null ? holders : matchListed(holders, target.listed);
+    if (matches.length > 1) {
+      const message = formatRefusal(this.pidHolders.ambiguityRefusal(target.id, matches));
+      return { target, failure: { message } };
+    }
+    // Without a match, the ID can still be that of a thread, a leaderless group, or a process on a slow node.
+    if (matches[0] === undefined) return { target };
+    const { node = 0, uid = 0 } = matches[0];
+    return { target: { ...target, listed: { node, uid } }, node: holders.length > 1 ? node : undefined };
   }
 
   // Searches the cluster for targets that the home node did not know, and performs the request. A thread's request
@@ -113,7 +157,7 @@ export class Signals {
       if (search?.ok !== true || search.value === undefined) continue;
       const { pid, node } = search.value;
       if (pid === target.id) retries.set(target, { target, node });
-      else if (request.action === 'kill' && target.kind === 'process')
+      else if (request.action === 'kill' && target.kind === 'process' && target.listed === null)
         retries.set({ ...target, id: pid }, { target, node: responsibleNodeOf(this.agent, pid) });
     }
     const retryResults = await this.dispatch(
@@ -251,7 +295,7 @@ export class Signals {
     const [isTableCurrent, timeSlice] = [targets.length > 1, new TimeSlice()];
     if (isTableCurrent) table.refreshChanged();
     const groupOf = createGroupResolver(this.agent);
-    const find = ({ kind, id }: ControlTarget__Output): LocalTarget | undefined => {
+    const find = ({ kind, id, listed }: ControlTarget__Output): LocalTarget | undefined => {
       if (kind === 'user') return { kernelId: id, guests: [] };
       if (kind === 'group') {
         const group = groupOf(id);
@@ -259,7 +303,11 @@ export class Signals {
       }
       const outerPid = outerPidOf(this.agent, id, isTableCurrent);
       if (outerPid === undefined) return undefined;
-      return { kernelId: outerPid, guests: table.byOuterPid(outerPid)?.kind === 'guest' ? [outerPid] : [] };
+      const holder = table.byOuterPid(outerPid);
+      // The search for duplicates misses the processes of a node that has answered too late.
+      const mustVerify = listed !== null && holder !== undefined && isForkedByGuest(id);
+      if (mustVerify && homeUidOf(this.agent.config, holder.uid) !== listed.uid) return undefined;
+      return { kernelId: outerPid, guests: holder?.kind === 'guest' ? [outerPid] : [] };
     };
     const found = new Map<ControlTarget__Output, LocalTarget>();
     for (const target of targets) {

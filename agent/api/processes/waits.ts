@@ -21,6 +21,7 @@ import { ThreadResolver } from '../../migration/trees/thread-resolver';
 import { describeCallError, toRefusalMessage } from '../../cluster/rpc/peer-client';
 import { refusal, failure } from '../../../proto/errors';
 import type { HomeTasks } from '../../migration/tasks/home-tasks';
+import type { PidHolders } from './pid-holders';
 import type { Peers } from '../../cluster/rpc/peers';
 
 export type AwaitCall = ServerUnaryCall<AwaitExitRequest__Output, AwaitExitReply>;
@@ -48,6 +49,7 @@ export class ProcessWaits {
       | 'guestNamespace'
     >,
     private readonly directSignals: Pick<DirectSignals, 'isProvisional'>,
+    private readonly pidHolders: Pick<PidHolders, 'whyAmbiguous'>,
   ) {
     this.threadResolver = new ThreadResolver(agent);
     agent.guests.on('discarding', (outerPids) => {
@@ -115,8 +117,11 @@ export class ProcessWaits {
     return undefined;
   }
 
-  private waitOnNode(node: number, call: AwaitCall, actor: Actor__Output): Promise<AwaitExitReply> {
+  // Checks the PID before each wait, because a duplicate can arise while an earlier wait is in progress.
+  private async waitOnNode(node: number, call: AwaitCall, actor: Actor__Output): Promise<AwaitExitReply> {
     const { peers } = this.agent;
+    const ambiguity = await this.pidHolders.whyAmbiguous(call.request.pid);
+    if (ambiguity !== undefined) return { refusal: toRefusalMessage(ambiguity) };
     if (node === peers.self.id) return this.waitLocally(call, actor);
     return new Promise((resolve) => awaitOnNode(peers, node, call.request.pid, actor, call, resolve));
   }

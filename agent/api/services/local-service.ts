@@ -6,11 +6,14 @@ import { loadPackageDefinition, Server, ServerCredentials, status } from '@grpc/
 import {
   packageDefinition,
   type Actor__Output,
+  type CapabilityReply,
   type LocalHandlers,
   type LocalPackage,
   type RefusedCall,
   type Viewer,
 } from '../../../proto';
+import type { PidHolders } from '../processes/pid-holders';
+import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 import type { Signals } from '../processes/signals';
 import type { ProcessWaits } from '../processes/waits';
 import type { Caller, LocalCaller } from '../../platform/native/peer-credentials';
@@ -65,6 +68,7 @@ export interface LocalServiceDeps {
   readonly drainService: DrainService;
   readonly workstation: Workstation;
   readonly membership: AdminRequests;
+  readonly pidHolders: PidHolders;
   readonly signals: Signals;
   readonly waits: ProcessWaits;
   readonly power: PowerControl;
@@ -88,6 +92,7 @@ function handlers(
     drainService,
     workstation,
     membership,
+    pidHolders,
     signals,
     waits,
     power,
@@ -107,10 +112,20 @@ function handlers(
       return caller.userName ?? '';
     },
   };
+  const unlessAmbiguous = async <Reply>(pid: number, act: () => Promise<Reply>) => {
+    const ambiguity = await pidHolders.whyAmbiguous(pid);
+    return ambiguity === undefined ? act() : { refusal: toRefusalMessage(ambiguity) };
+  };
   return {
     ListProcesses: unary((request) => requests.clusterProcesses(request)),
-    Migrate: unary((request) => migrations.migrate({ ...request, actor })),
-    Capabilities: unary((request) => requests.changeCapabilities({ ...request, actor })),
+    Migrate: unary((request) =>
+      unlessAmbiguous(request.pid, () => migrations.migrate({ ...request, actor })),
+    ),
+    Capabilities: unary((request) => {
+      const change = (): Promise<CapabilityReply> => requests.changeCapabilities({ ...request, actor });
+      // The client's deadline for a read leaves no time for a further query of a slow node.
+      return request.changes.length === 0 ? change() : unlessAmbiguous(request.pid, change);
+    }),
     Nodes: unary(() => requests.nodes()),
     Inventories: unary(() => inventory.ofCluster()),
     Log: unary((request) => requests.clusterLog(request)),
@@ -133,7 +148,9 @@ function handlers(
     Control: unary((request) => signals.actOnCluster({ ...request, actor })),
     Config: unary(() => liveConfig.describeAll()),
     AwaitExit: (call, answer) => unary(() => waits.waitForCaller(call, actor, caller.pid))(call, answer),
-    Checkpoint: unary((request) => checkpoints.checkpointAnywhere({ ...request, actor })),
+    Checkpoint: unary((request) =>
+      unlessAmbiguous(request.pid, () => checkpoints.checkpointAnywhere({ ...request, actor })),
+    ),
     Checkpoints: unary((request) => restarts.list(request, actor)),
     RemoveCheckpoints: unary((request) => restarts.remove(request, actor)),
     Restart: unary((request) => restarts.plan(request, actor)),

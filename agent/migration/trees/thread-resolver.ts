@@ -42,6 +42,7 @@ export class ThreadResolver {
 
   /**
    * Resolves each ID on all nodes, as resolveLocally() does. A trusted node's answer takes precedence.
+   * Among equally trusted nodes, a process or group with the ID takes precedence over a thread with the ID.
    *
    * @returns for each ID its owner, or undefined if the ID is unknown. If a living trusted node has not answered,
    *   the owner may run there, so the result for an ID that was not found is that node's error.
@@ -66,14 +67,14 @@ export class ThreadResolver {
       }),
     );
     const [{ pids: localPids = [] }, peerReplies] = await Promise.all([local, remote]);
-    peerReplies.sort(
-      (left, right) => Number(peers.isTrusted(right.node)) - Number(peers.isTrusted(left.node)),
-    );
     const replies = [{ node: peers.self.id, pids: localPids }, ...peerReplies];
-    return tids.map((_tid, index) => {
-      const owner = replies
+    return tids.map((tid, index) => {
+      const rankOf = ({ node, pid }: ThreadOwner): number =>
+        2 * Number(node === peers.self.id || peers.isTrusted(node)) + Number(pid === tid);
+      const [owner] = replies
         .map(({ node, pids }) => ({ node, pid: pids[index] ?? 0 }))
-        .find(({ pid }) => pid > 0);
+        .filter(({ pid }) => pid > 0)
+        .sort((left, right) => rankOf(right) - rankOf(left));
       return owner === undefined ? notFound : ok(owner);
     });
   }

@@ -145,7 +145,11 @@ async function signalMatching(
           {
             action: 'kill',
             value: signal,
-            targets: matched.map(({ pid }) => ({ kind: 'process', id: pid })),
+            targets: matched.map(({ pid, node, uid }) => ({
+              kind: 'process',
+              id: pid,
+              listed: { node, uid },
+            })),
           },
           terminal,
         );

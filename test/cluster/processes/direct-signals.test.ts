@@ -102,6 +102,55 @@ test('refuses a signal while the outcome of a migration is open, instead of losi
   await expectCount(counter, 2);
 });
 
+test('never acts on the wrong one of two processes that guests have forked with the same PID', async () => {
+  const { lab } = crashLab;
+  const script =
+    'sleep 1000 & until grep -qx sleep /proc/$!/comm; do :; done; echo $$ $!; wait $!; echo ended $?';
+  const run = lab.spawn('n1', [...AS_USER, 'krgrun', '--node', 'n2', 'sh', '-c', script], {
+    stdin: '',
+    cwd: '/',
+  });
+  const [, root, pid = ''] = await run.waitForOutput(/^(\d+) (\d+)\n/, 60_000);
+  await migrateTo(lab, Number(root), 'n3');
+  // Setting the cursor replaces the 16,000 forks after which n2 assigns the PID again.
+  const takePid = `until echo ${Number(pid) - 1} >/proc/sys/kernel/ns_last_pid; tail -f /dev/null & [ $! = ${pid} ]
+    do kill $!; wait $!; done; until grep -qx tail /proc/$!/comm; do :; done; echo taken; wait $!; echo ended $?`;
+  const bystander = lab.spawn('n1', ['krgrun', '--node', 'n2', 'sh', '-c', takePid], { stdin: '', cwd: '/' });
+  await bystander.waitForOutput(/taken/, 60_000);
+
+  const commands = [
+    ['krgkill', pid],
+    ['krgrenice', '5', pid],
+    ['krgwait', pid],
+    ['migrate', pid, 'n1'],
+    ['checkpoint', pid],
+    ['krgcapset', '--pid', pid, '--lock'],
+  ];
+  for (const command of commands) {
+    const { code, stderr } = await lab.exec('n1', command);
+    expect([command, code, stderr]).toEqual([command, 1, expect.stringMatching(/on each of n2, n3/)]);
+  }
+  await lab.output('n1', ['krgpkill', '-u', '51000', '-x', 'sleep']);
+  await run.waitForOutput(/ended 143/);
+  await lab.output('n1', ['krgkill', '-KILL', pid]);
+  await bystander.waitForOutput(/ended 137/);
+});
+
+test("does not take the source's copy of a migrated child for a second process", async () => {
+  const counter = await startCounter();
+  crashLab.arm('n2', 'source-injecting');
+  const done = migrateTo(crashLab.lab, counter.pid, 'n3');
+  await eventually(
+    () => crashLab.lab.output('n1', ['krgps', '--no-headers', '-o', 'node', '-p', String(counter.child)]),
+    (nodes) => nodes.includes('n2') && nodes.includes('n3'),
+    60_000,
+  );
+  await crashLab.lab.output('n1', ['krgkill', '-0', String(counter.child)]);
+  crashLab.disarm('n2', 'source-injecting');
+  await done;
+  await expectCount(counter, 0);
+});
+
 test('delivers each signal once during repeated migrations', async () => {
   const counter = await startCounter();
   let isMigrating = true;

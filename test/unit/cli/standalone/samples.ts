@@ -12,6 +12,7 @@ export function sampleProcess(fields: Partial<Process__Output> = {}): Process__O
     nmigs: 0,
     cantmove: '',
     isKrg: false,
+    isFrozenCopy: false,
     noAutoReason: '',
     state: 'S',
     cpuMs: 0,

@@ -7,6 +7,7 @@ import { ok, type AwaitExitReply } from '../../../../../proto';
 
 const ACTOR = { uid: 1000, gid: 1000, pid: 0, userName: '' };
 const PID = (2 << 16) + 5;
+const NO_DUPLICATES = { whyAmbiguous: () => Promise.resolve(undefined) };
 const LOST = { refusal: { kind: 'failed', code: 'wait-lost-track' } };
 const NOT_FOUND = { refusal: { kind: 'not-found', code: 'pid-not-found' } };
 const TERMINATED = { statusKnown: true, status: 15 };
@@ -31,7 +32,7 @@ test.each<[string, AwaitExitReply[], number[], AwaitExitReply]>([
   const awaitExit = (_request: unknown, done: (error: null, reply: unknown) => void): void =>
     done(null, replies.shift());
   const peers = { self: { id: 1 }, members: [{ id: 2 }], client: () => ({ awaitExit }) };
-  const waits = new ProcessWaits({ peers, guests: new EventEmitter() } as never, {} as never);
+  const waits = new ProcessWaits({ peers, guests: new EventEmitter() } as never, {} as never, NO_DUPLICATES);
   expect(await waits.waitForCaller(createCall(), ACTOR, 0)).toMatchObject(expected);
 });
 
@@ -47,7 +48,7 @@ describe('a provisional copy', () => {
   beforeEach(() => {
     jest.useFakeTimers();
     isProvisional.mockReturnValue(true);
-    waits = new ProcessWaits(agent as never, { isProvisional });
+    waits = new ProcessWaits(agent as never, { isProvisional }, NO_DUPLICATES);
   });
   afterEach(() => jest.useRealTimers());
 
@@ -93,6 +94,7 @@ test.each([
     const waits = new ProcessWaits(
       { peers, guests, cgroups: { nameOf: () => 'guest' } } as never,
       {} as never,
+      NO_DUPLICATES,
     );
     await waits.waitForCaller({ request: { pid: 5 } } as AwaitCall, ACTOR, 7);
     expect(methods).toEqual(expected);

@@ -34,7 +34,7 @@ test('a wait watches a leaving process until the discard, and so outlasts a roll
   const agent = { cgroups, guests, table, remoteTrees: { all: () => [] } };
   const tree = { record: { pid: PID } };
   const signals = new DirectSignals(agent as never, { get: () => tree } as never, () => false);
-  const waits = new ProcessWaits(agent as never, signals);
+  const waits = new ProcessWaits(agent as never, signals, {} as never);
   waits['runHelper'] = () => Promise.resolve({ status: 15 });
   const wait = (): Promise<unknown> => {
     const call = Object.assign(new EventEmitter(), { request: { pid: PID }, cancelled: true });

@@ -46,6 +46,10 @@ test("prefers a trusted node's answer", async () => {
   expect(await search(replies, { untrustedNode: 2 })).toEqual([ok({ node: 3, pid: PID })]);
 });
 
+test("prefers a process to another node's thread with the same ID", async () => {
+  expect(await search([ok({ pids: [PID + 1] }), ok({ pids: [PID] })])).toEqual([ok({ node: 3, pid: PID })]);
+});
+
 test('lets other work run during a search for thousands of IDs', async () => {
   const otherWork = jest.fn();
   setImmediate(otherWork);
