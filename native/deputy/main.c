@@ -210,6 +210,7 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
         break;
     case FRAME_QUIT: deputy->is_tree_lost = true; break;
     case FRAME_TAINTED: handle_tainted(deputy); break;
+    case FRAME_ROOT_ENDED: home_tty_end_input(&deputy->tty); break;
     case FRAME_CHECKPOINT: handle_checkpoint(deputy, frame); break;
     case FRAME_OFFSET: home_files_handle_offset(&relay->streams, frame); break;
     default: break;

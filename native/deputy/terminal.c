@@ -42,6 +42,11 @@ static bool is_hung_up(int fd) {
 static ssize_t read_terminal(struct channel *channel, void *buffer, size_t size) {
     struct kernel_termios settings;
     int fd = fdio_poll_fd(&channel->io);
+    if (active_tty->has_root_ended && !is_hung_up(fd)) {
+        channel->read_paused = true;
+        errno = EAGAIN;
+        return -1;
+    }
     ssize_t count = fdio_read(&channel->io, buffer, size);
     if (count > 0) {
         if (get_termios(fd, &settings) && (settings.local & ECHO) == 0)
@@ -79,7 +84,7 @@ static bool has_guest_settings(const struct home_tty *tty) {
 
 static void apply_deferred_settings(struct home_tty *tty) {
     int fd = tty->channel->io.fd;
-    if (!tty->has_deferred || !is_foreground(fd)) return;
+    if (!tty->has_deferred || tty->has_root_ended || !is_foreground(fd)) return;
     tty->has_deferred = false;
     if (!has_guest_settings(tty) && !get_termios(fd, &tty->original)) return;
     change_settings(fd, tty->deferred);
@@ -119,6 +124,11 @@ void home_tty_release(struct home_tty *tty, struct streams *streams) {
     home_tty_suspend(tty);
     for (int i = 0; i < streams->count; i++)
         if (streams->channels[i].kind == KIND_TTY) close_channel(&streams->channels[i]);
+}
+
+void home_tty_end_input(struct home_tty *tty) {
+    home_tty_suspend(tty);
+    tty->has_root_ended = true;
 }
 
 /* Returns whether the kernel would stop a local program for writing to the terminal. */
@@ -176,7 +186,7 @@ void home_tty_work(struct home_tty *tty) {
     bool foreground = is_foreground(tty->channel->io.fd);
     if (foreground != tty->foreground) tty->update_due = true;
     tty->foreground = foreground;
-    tty->channel->read_paused = !foreground;
+    tty->channel->read_paused = !foreground || tty->has_root_ended;
     apply_due_settings(tty);
     tty->channel->write_paused = must_hold_output(tty);
 }

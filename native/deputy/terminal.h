@@ -27,6 +27,7 @@ struct home_tty {
     struct settings_queue pending_settings;
     bool was_controlling; /* the terminal was the deputy's controlling terminal at the start */
     bool is_tainted;      /* an untrusted node controls the guest; the remaining fields apply only then */
+    bool has_root_ended;  /* the terminal's input and settings belong to the next program */
     bool has_deferred;    /* `deferred` takes effect when the deputy is in the foreground */
     bool has_applied;     /* the deputy has replaced `original` with `applied` */
     struct kernel_termios deferred, original, applied;
@@ -47,6 +48,13 @@ void home_tty_suspend(struct home_tty *tty);
 
 /* Call when the guest has exited. Undoes a tainted guest's settings, and closes the guest's terminals. */
 void home_tty_release(struct home_tty *tty, struct streams *streams);
+
+/*
+ * Call when the root of a tainted tree has ended. Undoes the guest's settings, and stops reading the
+ * guest's terminals. The output stays open, because output from before the root's end may still be in
+ * transit.
+ */
+void home_tty_end_input(struct home_tty *tty);
 
 /* Handles a TTY frame from the shim, which carries new terminal settings from the guest. */
 void home_tty_handle(struct home_tty *tty, const struct frame *frame);

@@ -175,6 +175,24 @@ test("takes the terminal from a guest's surviving child on an untrusted node", a
   await run.waitForOutput(/lost/);
 });
 
+test("gives no input to a child on an untrusted node after the root's end, if only the child has the terminal", async () => {
+  const child = `(until [ -e typed ]; do sleep 0.1; done; read -r -t 1 line; echo "child read [$line]") <&0 &`;
+  const job = `${child} echo $$ job; exec <&- >&- 2>&-; while [ ! -e end ]; do sleep 0.1; done`;
+  const next = 'echo ended; until [ -e read ]; do sleep 0.1; done; read -r line; echo "script read [$line]"';
+  const directory = await lab.output('n1', [...setprivFor(ATTACKER), 'mktemp', '-d'], { cwd: '/' });
+  const shell = `cd ${directory}; exec script -qc 'bash -c "$JOB"; ${next}' /dev/null`;
+  const command = [...setprivFor(ATTACKER), 'env', 'SHELL=/bin/sh', `JOB=${job}`, 'bash', '-c', shell];
+  const run = lab.spawn('n1', command, { cwd: '/' });
+  await migrateTo(lab, Number((await run.waitForOutput(/(\d+) job/))[1]), 'n2');
+  await lab.output('n1', ['touch', `${directory}/end`]);
+  await run.waitForOutput(/ended/);
+  run.stdin.write('secret\n');
+  await lab.output('n1', ['touch', `${directory}/typed`]);
+  expect((await run.waitForOutput(/child read \[(.*)\]/))[1]).toBe('');
+  await lab.output('n1', ['touch', `${directory}/read`]);
+  await run.waitForOutput(/script read \[secret\]/);
+});
+
 test('attributes the migration that an untrusted node requests to that node, whichever actor it names', async () => {
   const request = { pid: guest.pid, target: 'home', actor: { uid: 0 }, reason: 'requested by root' };
   expect(await hostile.call(1, 'Migrate', request)).toMatchObject({ reply: { refusal: null } });

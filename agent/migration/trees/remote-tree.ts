@@ -130,6 +130,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   /** The last signal for the root's parent: the sequence number and signal of its frame. */
   private parentSignal: { readonly id: number; readonly isDone: boolean } | undefined;
   private isOrphanReported = false;
+  private hasTaintedRootEnded = false;
   private joined = false;
   private retryMs = INITIAL_RETRY_DELAY_MS;
   private retryTimer: NodeJS.Timeout | undefined;
@@ -171,6 +172,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     private readonly log: Logger,
   ) {
     super();
+    this.on('ended', (pid) => this.endTerminalInputIfRoot(pid));
   }
 
   /**
@@ -300,6 +302,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       // If the deputy is still alive, a later call reconnects. A broken connection must not kill the program.
       if (!this.closed && !isDeputy(this.outerPid(pid))) void this.onDeputyExit(pid);
     });
+    if (this.hasTaintedRootEnded) deputyLink.send(FRAME.rootEnded);
     if (this.joined) this.linkDeputy(deputyLink);
     else if (this.record.suspension !== undefined) this.warnDeputies();
   }
@@ -775,7 +778,16 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private recordExit(frame: ReceivedFrame): void {
     const { pid, status } = readExit(frame);
     this.exitStatuses.set(pid, status);
+    this.endTerminalInputIfRoot(pid);
     for (const { key } of this.appendChannelsOf(pid)) if (this.appended.has(key)) this.leaveAppended(key);
+  }
+
+  // A child's deputy may relay the terminal, and an untrusted node need not report that child's exit. The node
+  // would then read what the user types for the next program.
+  private endTerminalInputIfRoot(pid: number): void {
+    if (pid !== this.record.pid || this.record.taint === undefined || this.hasTaintedRootEnded) return;
+    this.hasTaintedRootEnded = true;
+    for (const deputyLink of this.deputies.values()) deputyLink.send(FRAME.rootEnded);
   }
 
   private holderOf(channel: number): number | undefined {
