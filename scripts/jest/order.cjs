@@ -34,6 +34,9 @@ const usesSharedLab = ({ text }) => /\b(sharedLab|new CrashLab)\(\)/.test(text);
 module.exports = class extends Sequencer {
   sort(tests) {
     const files = super.sort(tests).map((test) => ({ test, text: readFileSync(test.path, 'utf8') }));
-    return [...arrange(files.filter((file) => !usesSharedLab(file))), ...arrange(files.filter(usesSharedLab))];
+    return [
+      ...arrange(files.filter((file) => !usesSharedLab(file))),
+      ...arrange(files.filter(usesSharedLab)),
+    ];
   }
 };
