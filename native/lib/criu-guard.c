@@ -194,6 +194,8 @@ _Noreturn static void run_guard(const struct guard *guard, int criu_pidfd, int t
     if (chdir("/") != 0 || dup2(criu_pidfd, criu.fd) < 0) _exit(1);
     close_from(STDIN_FILENO + 1);
     while (poll(&criu, 1, timeout_ms) < 0) continue;
+    /* A user can freeze the process while it is still root. The scans would then find nothing to kill. */
+    if (criu.revents == 0) syscall(SYS_pidfd_send_signal, criu.fd, SIGKILL, NULL, 0);
     for (int delay_ms = FIRST_DELAY_MS;;
          delay_ms = delay_ms < MAX_DELAY_MS / 2 ? 2 * delay_ms : MAX_DELAY_MS) {
         poll(NULL, 0, delay_ms);
