@@ -2,7 +2,7 @@
 // with the credentials of the program's user, who must be able to read the images, and because each restore
 // needs new paths for the "ghosts", CRIU's term for open files that have been deleted.
 import { readdirSync } from 'node:fs';
-import { ok, refused, type Result, type UserCredentials__Output } from '../../proto';
+import { ok, refused, type Refusal, type Result, type UserCredentials__Output } from '../../proto';
 import { PSTREE_FIELD } from '../platform/criu/image-sessions';
 import { renameGhosts } from '../platform/criu/image-ghosts';
 import { changeEntries, changeImage, entriesOf, numberIn, withFields } from '../platform/criu/image-format';
@@ -16,21 +16,26 @@ const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
 /**
  * Creates the copy next to the checkpoint, below a directory that only root can enter, and returns its path.
  * krg-restart removes the copy. Throws on a disk error.
+ *
+ * @param verifySource is called after the copying, before anything is read from the copy or given to the user
  */
 export async function copyImages(
   directory: string,
   user: UserCredentials__Output | 'root',
+  verifySource: () => Promise<Refusal | undefined>,
 ): Promise<Result<string>> {
   const images = await makeDecompressedCopy(directory);
-  const refusal = await removeCopyOnError(images, async () => {
+  const refusal = await removeCopyOnError(images, async (): Promise<Refusal | undefined> => {
+    const replaced = await verifySource();
+    if (replaced !== undefined) return replaced;
     changeImage(images, 'pstree.img', renumberExternalLeaders);
     const failureReason = await renameGhosts(images, user, 'local');
     if (failureReason === undefined && user !== 'root') prepareImagesForUser(images, user);
-    return failureReason;
+    return failureReason && { ...failureReason, kind: 'not-permitted' };
   });
   if (refusal === undefined) return ok(images);
   await removeCopy(images);
-  return refused({ ...refusal, kind: 'not-permitted' });
+  return refused(refusal);
 }
 
 /** Returns the highest PID or thread ID in the images. */

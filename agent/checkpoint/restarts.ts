@@ -38,6 +38,7 @@ import {
   findUserCheckpoints,
   isVisibleTo,
   toCheckpointMessage,
+  whyReplaced,
   type StoredCheckpoint,
   type Manifest,
 } from './store';
@@ -59,6 +60,7 @@ import {
 import { ptraceRefusalReason } from '../platform/criu/kernel-settings';
 import { formatScheduling } from '../platform/criu/thread-scheduling';
 import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../platform/criu/unprivileged-images';
+import { KeyedMutex } from '../platform/daemon/keyed-mutex';
 import { allowsFailover } from '../platform/daemon/record-store';
 import { offsetsFrom } from '../platform/linux/proc/clocks';
 import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
@@ -93,6 +95,8 @@ export class Restarts {
    * user can stop the CRIU process that reads the copy, and so keep the copy on disk.
    */
   private readonly restartingUids = new Set<number>();
+  /** By PID. The second of two concurrent removals could delete a new checkpoint that has taken the path. */
+  private readonly removals = new KeyedMutex();
   /**
    * Returns the path at which krg-restart records a successful restore, or undefined unless the checkpoint
    * belongs to a job that awaits a restart. Set by `Jobs`.
@@ -131,7 +135,11 @@ export class Restarts {
    * and files can rewind only to the job's latest checkpoint, even a manual one. The removal of that checkpoint is
    * refused, and makes the job's next checkpoint due.
    */
-  async remove(
+  remove(request: RestartRequest__Output, caller: Pick<Caller, 'uid'>): Promise<CheckpointList> {
+    return this.removals.runExclusive(request.pid, () => this.findAndRemove(request, caller));
+  }
+
+  private async findAndRemove(
     { pid, version, directory }: RestartRequest__Output,
     { uid }: Pick<Caller, 'uid'>,
   ): Promise<CheckpointList> {
@@ -252,9 +260,11 @@ export class Restarts {
     const rootOpened = await verifyRootOpenedFiles(this.agent.files, manifest.rootOpened ?? []);
     if (!rootOpened.ok) return rootOpened;
     const takeover = await checkPathOwners(this.agent, directory, userOf(manifest), scope);
-    if (takeover !== undefined) return { ok: false, error: takeover };
+    const verifySource = (): Promise<Refusal | undefined> => whyReplaced({ manifest, directory });
+    // The refusal names a path from the images, which may be another user's by now.
+    if (takeover !== undefined) return { ok: false, error: (await verifySource()) ?? takeover };
     const mark = this.restoreMarkOf({ manifest, directory });
-    const copy = await copyImages(directory, userOf(manifest));
+    const copy = await copyImages(directory, userOf(manifest), verifySource);
     if (!copy.ok) return copy;
     const images = copy.value;
     const args = await removeCopyOnError(images, () =>

@@ -5,10 +5,12 @@ import { lstat, open, readdir, readFile, rename, rm, rmdir, writeFile } from 'no
 import { basename, dirname, join } from 'node:path';
 import {
   ok,
+  refusal,
   refuse,
   type Checkpoint,
   ownerOf,
   type OwnerFields,
+  type Refusal,
   type Result,
   type ThreadScheduling__Output,
 } from '../../proto';
@@ -318,6 +320,19 @@ async function readCheckpoint(directory: string): Promise<Result<StoredCheckpoin
   } catch {
     return refuse('checkpoint-manifest-unreadable', { directory, file: MANIFEST_FILE });
   }
+}
+
+/**
+ * Returns a refusal unless the directory still holds the checkpoint whose manifest was read. Once a checkpoint has
+ * been removed, any user's next checkpoint of that PID can get the same path. Call after reading by path, and
+ * before using the data.
+ */
+export async function whyReplaced({ manifest, directory }: StoredCheckpoint): Promise<Refusal | undefined> {
+  const isSame = await readFile(join(directory, MANIFEST_FILE), 'utf8')
+    .then((text) => JSON.parse(text) as Manifest)
+    .then(({ timeMs, user }) => timeMs === manifest.timeMs && user?.uid === manifest.user?.uid)
+    .catch(() => false);
+  return isSame ? undefined : refusal('checkpoint-removed', { directory });
 }
 
 /** Converts a stored checkpoint into the protobuf message for the command-line tools. */

@@ -292,6 +292,13 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The caller owns no such checkpoint on this node.',
     remedy: 'List the checkpoints with `restart --list`.',
   },
+  'checkpoint-removed': {
+    kind: 'not-found',
+    message: ({ directory }: { directory: string }) =>
+      `the checkpoint in ${directory} was removed during the restart`,
+    summary: 'The checkpoint was removed while its restart was being prepared.',
+    remedy: 'List the checkpoints with `restart --list`.',
+  },
   'checkpoint-not-found': {
     kind: 'not-found',
     message: ({ name, base }: { name: string; base: string }) =>

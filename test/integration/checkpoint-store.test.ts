@@ -33,6 +33,8 @@ import {
 import { bootTimeMs } from '../../agent/platform/linux/proc/clocks';
 import { refusalLike } from '../helpers/refusal-matchers';
 
+const acceptSource = (): Promise<undefined> => Promise.resolve(undefined);
+
 let tempDir: string;
 beforeEach(() => (tempDir = mkdtempSync(join(tmpdir(), 'krg-checkpoints-'))));
 afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
@@ -108,7 +110,7 @@ test('removes an unfinished checkpoint, also after a power failure', async () =>
 
 test('keeps the copy that a restart is using during the next checkpoint, but removes a stale copy', async () => {
   const { directory } = await writeCheckpoint(65_700);
-  const copy = await copyImages(directory, 'root');
+  const copy = await copyImages(directory, 'root', acceptSource);
   const privateDir = copy.ok ? dirname(copy.value) : '';
   await writeCheckpoint(65_700);
   expect(existsSync(join(privateDir, 'images', 'checkpoint.json'))).toBe(true);
@@ -120,7 +122,7 @@ test('keeps the copy that a restart is using during the next checkpoint, but rem
   await nextLocation(65_700);
   expect(existsSync(privateDir)).toBe(false);
   createStaleCopy();
-  await copyImages(directory, 'root');
+  await copyImages(directory, 'root', acceptSource);
   expect(existsSync(privateDir)).toBe(false);
 });
 
