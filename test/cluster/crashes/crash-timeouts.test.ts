@@ -8,7 +8,7 @@ import { expectOutcome, runScenario, type PausedMigration } from '../../helpers/
 import { testEachFailpoint } from '../../helpers/crash-suite';
 import { LASTING_PARTITION } from '../../helpers/crash-rows';
 import { cellsOf, nodeOf } from '../../helpers/crash-table';
-import { compileFixture, eventually, migrateTo, pidOf, scratchDirectory } from '../../helpers/migration';
+import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
 import { sample } from '../../helpers/sample';
 
 const TIMEOUT_S = 5;
@@ -103,14 +103,10 @@ while os.read(reader, 65536): pass`;
 test('freezes a guest while its home agent is silent, even across an agent restart, but tolerates a silent remote agent', async () => {
   await crashLab.ensureReady();
   const file = `${scratch.path}/ticks`;
-  const running = crashLab.lab.exec(
-    'n1',
-    ['sh', '-c', `while sleep 0.05; do echo . >> ${file}; [ -e ${file}.end ] && exit 7; done`],
-    {
-      timeoutMs: 120_000,
-    },
-  );
-  const pid = await pidOf(crashLab.lab, 'sh');
+  // The shell prints its PID, because a starting agent also runs processes named sh.
+  const script = `echo $$; while sleep 0.05; do echo . >> ${file}; [ -e ${file}.end ] && exit 7; done`;
+  const running = crashLab.lab.spawn('n1', ['sh', '-c', script], { stdin: '' });
+  const pid = Number((await running.waitForOutput(/^(\d+)\n/))[1]);
   await migrateTo(crashLab.lab, pid, 'n2');
   const agentOf = (node: string): Promise<string> => crashLab.shell(node).run("pgrep -o -f '^krgd --config'");
   const homeAgentPid = await agentOf('n1');
@@ -136,6 +132,6 @@ test('freezes a guest while its home agent is silent, even across an agent resta
   await new Promise((resolve) => setTimeout(resolve, 1000 * (TIMEOUT_S + DETECTION_S)));
   await crashLab.shell('n2').run(`kill -CONT ${remoteAgentPid}`);
   writeFileSync(`${file}.end`, '');
-  expect((await running).code).toBe(7);
+  expect((await running.result(EXIT_TIMEOUT_MS)).code).toBe(7);
   expect(await crashLab.findLeftovers()).toBe('');
 }, 180_000);
