@@ -95,7 +95,7 @@ export class Restarts {
    * user can stop the CRIU process that reads the copy, and so keep the copy on disk.
    */
   private readonly restartingUids = new Set<number>();
-  /** By PID. The second of two concurrent removals could delete a new checkpoint that has taken the path. */
+  /** Serializes the removals of each PID. A concurrent removal could delete a new checkpoint with the same path. */
   private readonly removals = new KeyedMutex();
   /**
    * Returns the path at which krg-restart records a successful restore, or undefined unless the checkpoint
@@ -261,7 +261,7 @@ export class Restarts {
     if (!rootOpened.ok) return rootOpened;
     const takeover = await checkPathOwners(this.agent, directory, userOf(manifest), scope);
     const verifySource = (): Promise<Refusal | undefined> => whyReplaced({ manifest, directory });
-    // The refusal names a path from the images, which may be another user's by now.
+    // The refusal names a path from the images, so verify that the images are still the checked ones.
     if (takeover !== undefined) return { ok: false, error: (await verifySource()) ?? takeover };
     const mark = this.restoreMarkOf({ manifest, directory });
     const copy = await copyImages(directory, userOf(manifest), verifySource);

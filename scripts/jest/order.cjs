@@ -1,4 +1,4 @@
-// Jest sequencer that orders the test files so that no CPU idles, and no agent runs without a test. Without
+// Jest sequencer that orders the test files so that few CPUs and agents are idle. Without
 // timings from an earlier run, Jest puts the largest files first, but the size says little about an end-to-end test.
 //
 // The files that use the shared lab (test/helpers/shared-lab.ts) run last. Each worker keeps its shared lab until

@@ -15,6 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { copyImages } from '../../agent/checkpoint/restart-images';
+import { Restarts } from '../../agent/checkpoint/restarts';
 import {
   listAllCheckpoints,
   bytesOnDisk,
@@ -124,6 +125,18 @@ test('keeps the copy that a restart is using during the next checkpoint, but rem
   createStaleCopy();
   await copyImages(directory, 'root', acceptSource);
   expect(existsSync(privateDir)).toBe(false);
+});
+
+// The second removal would otherwise act on the path later, when the path may hold another user's checkpoint.
+test('lets only the first of two concurrent removals find the checkpoint', async () => {
+  await writeCheckpoint(65_700);
+  const restarts = new Restarts({ remoteTrees: new Map() } as never, {} as never);
+  const request = { pid: 65_700, version: 0, directory: tempDir };
+  const replies = await Promise.all([1, 2].map(() => restarts.remove(request as never, { uid: 0 })));
+  expect(replies).toMatchObject([
+    { checkpoints: [{ version: 1 }] },
+    { refusal: { code: 'no-own-checkpoint' } },
+  ]);
 });
 
 test('removes a stale restart copy together with the last checkpoint', async () => {

@@ -66,8 +66,8 @@ export class PidHolders {
 }
 
 /**
- * Returns the holders of a PID that can be the process in an earlier listing. The user must be the same. The node
- * decides only among that user's processes, because the process may have migrated since the listing.
+ * Returns the holders of a PID that match a row of an earlier listing. The user must match. The node is only a
+ * tiebreaker, because the process may have migrated since the listing.
  */
 export function matchListed(holders: readonly Process[], listed: ListedProcess__Output): readonly Process[] {
   const ofUser = holders.filter(({ uid }) => uid === listed.uid);

@@ -57,13 +57,13 @@ const RENICE_TARGET_KINDS = [...KILL_TARGET_KINDS, 'user'];
 /** The result for each target. A target without an entry was not found. */
 type ResultsByTarget = ReadonlyMap<ControlTarget__Output, ControlResult>;
 
-/** How to reach the process that a target means. */
+/** The routing decision for one target of a kill or renice request. */
 interface Route {
   /** The target to send, which names the process's user if the user is known. */
   readonly target: ControlTarget__Output;
   /** The only node to ask, if a process on another node has the same PID. */
   readonly node?: number | undefined;
-  /** Set if the target is not to be sent at all. */
+  /** The result for an ambiguous target, which is sent to no node. */
   readonly failure?: ControlResult;
 }
 

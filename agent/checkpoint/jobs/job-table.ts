@@ -42,8 +42,8 @@ export class JobTable<Job extends { readonly record: JobRecord }> {
   }
 
   /**
-   * Returns the job whose root is the given process, or that process's guest. A restored root counts as soon as
-   * krg-restart has left its mark.
+   * Returns the job whose root process, or the root's deputy, has the given PID and start time. A restored root
+   * counts as soon as krg-restart has written the restore mark (see `readRestoreMark`).
    *
    * @param startTicks the start time of the process, which may have exited; by default, of the PID's current holder
    */

@@ -108,7 +108,7 @@ interface Job {
   members: readonly number[];
   /** The UID at the last checkpoint. The process may have changed its UID since the job was discovered. */
   checkpointUid: number;
-  /** True until this agent has read a stored job's checkpoints. The job must not pass for one without any. */
+  /** True until this agent has read a stored job's checkpoints. Until then, the job counts as having a checkpoint. */
   isUnread: boolean;
   /** True if the root process was missing at the previous poll. */
   wasMissing: boolean;

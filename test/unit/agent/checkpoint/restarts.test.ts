@@ -67,7 +67,7 @@ test("removes the copy of the images if no cgroup can be created below the user'
 // A user can prolong the check of the path owners, and remove the checkpoint meanwhile.
 test.each([
   ['restores no images', undefined],
-  ['reveals no path', refusal('path-vanished', { path: '/home/victim/secret' })],
+  ['reveals no path', refusal('path-vanished', { path: '/home/bob/secret' })],
 ])('%s of a checkpoint that has taken the place of the checked one', async (_title, outcome) => {
   const directory = await writeCheckpoint(manifest);
   jest.mocked(checkPathOwners).mockImplementationOnce(async () => {
