@@ -2,11 +2,13 @@
 #include "lib/sock-diag.h"
 
 #include <errno.h>
+#include <linux/inet_diag.h>
 #include <linux/sock_diag.h>
 #include <linux/unix_diag.h>
 #include <netinet/tcp.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -83,6 +85,26 @@ const void *find_attribute(const struct nlmsghdr *response, size_t size, uint16_
         at += NLA_ALIGN(attribute->nla_len);
     }
     return NULL;
+}
+
+static void store_peer(void *peer, const struct nlmsghdr *response) {
+    size_t length;
+    const void *value = find_attribute(response, sizeof(struct unix_diag_msg), UNIX_DIAG_PEER, &length);
+    if (value != NULL && length == sizeof(uint32_t)) memcpy(peer, value, length);
+}
+
+uint32_t find_unix_peer(int socket) {
+    struct stat status;
+    uint32_t peer = 0;
+    if (fstat(socket, &status) != 0 || !S_ISSOCK(status.st_mode)) return 0;
+    const struct unix_diag_req request = {.sdiag_family = AF_UNIX,
+                                          .udiag_ino = (uint32_t)status.st_ino,
+                                          .udiag_show = UDIAG_SHOW_PEER,
+                                          .udiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}};
+    const int diag_fd = open_sock_diag();
+    query_socket(diag_fd, &request, sizeof request, store_peer, &peer);
+    close(diag_fd);
+    return peer;
 }
 
 struct listing {

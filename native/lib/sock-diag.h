@@ -41,6 +41,9 @@ void destroy_socket(int diag_fd, const void *request, size_t size);
  */
 const void *find_attribute(const struct nlmsghdr *response, size_t size, uint16_t type, size_t *length);
 
+/* Returns the inode number of the other end of a Unix socket in the current network namespace, or 0. */
+uint32_t find_unix_peer(int socket);
+
 struct unix_socket {
     uint32_t inode, peer; /* `peer` is the peer's inode, or 0 */
     int type;

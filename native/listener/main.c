@@ -16,10 +16,14 @@
 #include "lib/socket-guard.h"
 #include "lib/syscall-filter.h"
 #include "listener/guards.h"
+#include "listener/netns.h"
+#include "listener/peer-identity.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <linux/netlink.h>
+#include <linux/sockios.h>
 #include <poll.h>
 #include <sched.h>
 #include <stdbool.h>
@@ -63,41 +67,18 @@ static int listen_public(const char *path) {
     return fd;
 }
 
-#ifndef SO_PEERPIDFD
-#define SO_PEERPIDFD 77
-#endif
+/* The `socket` of a connection that this program has opened on the agent's request. */
+enum { OUTGOING = MAX_SOCKETS };
 
-/*
- * Returns the inode number of /proc/PID for the process that connected, or 0 if that process has exited and
- * its PID may denote another process. Before Linux 6.5 a socket yields no pidfd, so the result describes the
- * process that has the PID now. The start time would identify the process too, but its read can wait for an
- * execve(2).
- */
-static uint64_t identify_peer(int connection, pid_t pid) {
-    /* The number is stable while the directory is open. The agent may still be handling the previous
-     * connection. */
-    static int directories[2] = {-1, -1};
-    char path[32];
-    struct stat status;
-    struct pollfd exit_event = {.fd = -1, .events = POLLIN};
-    socklen_t size = sizeof exit_event.fd;
-    if (getsockopt(connection, SOL_SOCKET, SO_PEERPIDFD, &exit_event.fd, &size) != 0 && errno != ENOPROTOOPT)
-        return 0;
-    snprintf(path, sizeof path, "/proc/%d", pid);
-    if (directories[1] >= 0) close(directories[1]);
-    directories[1] = directories[0];
-    directories[0] = open(path, O_PATH | O_CLOEXEC);
-    const bool is_running = fstat(directories[0], &status) == 0 && poll(&exit_event, 1, 0) == 0;
-    if (exit_event.fd >= 0) close(exit_event.fd);
-    return is_running ? status.st_ino : 0;
-}
-
-/* `socket` is the index of the listening socket. The agent gets a copy of `agent_end`. */
+/* `socket` is the index of the listening socket, or OUTGOING. The agent gets a copy of `agent_end`. */
 static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer,
                             int agent_end) {
+    const struct peer_identity identity =
+        socket == OUTGOING ? (struct peer_identity){0} : identify_peer(connection, peer->pid);
     send_ipc_frame(channel, FRAME_IPC_CONNECTION,
                    CONTROL(passed_connection, .socket = (uint32_t)socket, .uid = peer->uid, .gid = peer->gid,
-                           .pid = peer->pid, .proc_inode = identify_peer(connection, peer->pid)),
+                           .pid = peer->pid, .proc_inode = identity.proc_inode,
+                           .socket_inode = identity.socket_inode),
                    agent_end);
 }
 
@@ -135,14 +116,9 @@ static int connect_in_namespace(const AbstractAddress *address) {
     char path[64];
     if (!address->has_outer_pid) return connect_abstract(address->name);
     snprintf(path, sizeof path, "/proc/%d/ns/net", address->outer_pid);
-    int own_netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC),
-        target_netns = open(path, O_RDONLY | O_CLOEXEC);
-    int connection =
-        target_netns >= 0 && setns(target_netns, CLONE_NEWNET) == 0 ? connect_abstract(address->name) : -1;
-    if (own_netns < 0 || setns(own_netns, CLONE_NEWNET) != 0)
-        exit(EXIT_REFUSED); /* the agent starts a new krg-listener */
-    close(own_netns);
-    if (target_netns >= 0) close(target_netns);
+    if (!enter_netns(open(path, O_RDONLY | O_CLOEXEC))) return -1;
+    const int connection = connect_abstract(address->name);
+    leave_netns();
     return connection;
 }
 
@@ -153,7 +129,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     AbstractAddress *address = UNPACK_OR_DIE(abstract_address, frame);
     int connection = connect_in_namespace(address);
     free_control(address);
-    if (connection < 0 || !pass_with_credentials(channel, 0, connection))
+    if (connection < 0 || !pass_with_credentials(channel, OUTGOING, connection))
         send_ipc_frame(channel, FRAME_IPC_CONNECTION, NULL, -1);
 }
 
@@ -180,7 +156,7 @@ _Noreturn static void serve(struct listener *listener) {
  * Every user can connect to this program. The capabilities serve to open and enter a sandbox's network
  * namespace, and to connect with CONTROL_GID.
  */
-static void confine(void) {
+static void confine(bool has_pidfds) {
     /* clang-format off */
     static const struct syscall_rule RULES[] = {
         ALLOW(accept4), ALLOW(getsockopt), ALLOW(setsockopt), ALLOW(sendmsg),
@@ -189,15 +165,19 @@ static void confine(void) {
         ALLOW_IF(prctl, 0, PR_GET_DUMPABLE), ALLOW_IF(prctl, 0, PR_SET_DUMPABLE),
         ALLOW_IF(prctl, 0, PR_GET_PDEATHSIG), ALLOW_IF(prctl, 0, PR_SET_PDEATHSIG),
     };
-    static const struct syscall_rule GUARD_RULES[] = {
+    static const struct syscall_rule OLD_KERNEL_RULES[] = {
+        /* identify_peer() before Linux 6.5. */
+        ALLOW_IF(ioctl, 1, SIOCGSKNS), ALLOW_IF_BOTH(socket, 0, AF_NETLINK, 2, NETLINK_SOCK_DIAG), ALLOW(recvfrom),
+        /* The socket guards before Linux 6.16. */
         ALLOW_FORK, ALLOW_IF(socketpair, 0, AF_UNIX), ALLOW(close_range), ALLOW_IF(prctl, 0, PR_SET_NAME),
         ALLOW(recvmsg), ALLOW(sendto), ALLOW(shutdown),
         ALLOW(capget), ALLOW(capset), ALLOW_IF(prctl, 0, PR_SET_NO_NEW_PRIVS), ALLOW(seccomp),
     };
     /* clang-format on */
-    struct syscall_rule rules[(sizeof RULES + sizeof GUARD_RULES) / sizeof *RULES];
-    memcpy(mempcpy(rules, RULES, sizeof RULES), GUARD_RULES, sizeof GUARD_RULES);
-    if (!keep_capabilities(1 << CAP_SETGID | 1 << CAP_SYS_PTRACE | 1 << CAP_SYS_ADMIN))
+    struct syscall_rule rules[(sizeof RULES + sizeof OLD_KERNEL_RULES) / sizeof *RULES];
+    memcpy(mempcpy(rules, RULES, sizeof RULES), OLD_KERNEL_RULES, sizeof OLD_KERNEL_RULES);
+    if (!keep_capabilities(1 << CAP_SETGID | 1 << CAP_SYS_PTRACE | 1 << CAP_SYS_ADMIN |
+                           (has_pidfds ? 0 : 1 << CAP_NET_ADMIN)))
         die(EXIT_REFUSED, "cannot drop capabilities: %m");
     if (!(uses_guards ? ALLOW_ONLY_SYSCALLS(rules) : ALLOW_ONLY_SYSCALLS(RULES)))
         die(EXIT_REFUSED, "%s", failure());
@@ -215,7 +195,7 @@ int main(int argc, char **argv) {
     listener.count = (nfds_t)argc;
     uses_guards = needs_socket_guard(listener.pollfds[0].fd);
     if (uses_guards) prepare_guards();
-    confine();
+    confine(has_peer_pidfds(listener.pollfds[0].fd));
     if (argc > 1) send_ipc_frame(listener.pollfds[0].fd, FRAME_IPC_READY, NULL, -1);
     serve(&listener);
 }

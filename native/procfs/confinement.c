@@ -18,20 +18,24 @@
 
 static int broker = -1;
 
-/* Answers each byte with a new connection, until the server exits. */
+/*
+ * Answers each byte with a new connection, until the server exits. The broker keeps the latest connection,
+ * because before Linux 6.5 the agent requires that a caller holds its socket (listener/peer-identity.h).
+ */
 static _Noreturn void run_broker(int server) {
     prctl(PR_SET_NAME, "krg-view-broker");
     close_all_except(STDERR_FILENO + 1, &server, 1);
+    int agent = -1;
     for (char byte; read(server, &byte, sizeof byte) > 0;) {
-        int agent = view_connect();
-        if (send_with_fd(server, &byte, sizeof byte, agent) != 0) break;
         if (agent >= 0) close(agent);
+        agent = view_connect();
+        if (send_with_fd(server, &byte, sizeof byte, agent) != 0) break;
     }
     _exit(0);
 }
 
 void confine_server(int device) {
-    static const struct syscall_rule RULES[] = {ALLOW(sendto), ALLOW(recvmsg)};
+    static const struct syscall_rule RULES[] = {ALLOW(sendto), ALLOW(recvmsg), ALLOW(shutdown)};
     int ends[2];
     pid_t child = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0 ? fork() : -1;
     if (child < 0) die(EXIT_REFUSED, "cannot start the broker: %m");

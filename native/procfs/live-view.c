@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -40,6 +41,7 @@ static bool call_agent(enum frame_type type, const void *request, struct frame *
     int agent = connect_through_broker();
     if (agent < 0) return false;
     const bool has_reply = view_request(agent, type, request, reply) && reply->type == type;
+    shutdown(agent, SHUT_RDWR); /* the broker still has a copy */
     close(agent);
     return has_reply;
 }

@@ -11,8 +11,6 @@
 #include "lib/syscall-filter.h"
 
 #include <dirent.h>
-#include <linux/inet_diag.h>
-#include <linux/unix_diag.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,27 +19,6 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-static void store_peer(void *peer, const struct nlmsghdr *response) {
-    size_t length;
-    const void *value = find_attribute(response, sizeof(struct unix_diag_msg), UNIX_DIAG_PEER, &length);
-    if (value != NULL && length == sizeof(uint32_t)) memcpy(peer, value, length);
-}
-
-/* Returns the inode number of the other end of a Unix socket, or 0. */
-static uint32_t find_peer(int socket) {
-    struct stat status;
-    uint32_t peer = 0;
-    if (fstat(socket, &status) != 0 || !S_ISSOCK(status.st_mode)) return 0;
-    const struct unix_diag_req request = {.sdiag_family = AF_UNIX,
-                                          .udiag_ino = (uint32_t)status.st_ino,
-                                          .udiag_show = UDIAG_SHOW_PEER,
-                                          .udiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}};
-    const int diag_fd = open_sock_diag();
-    query_socket(diag_fd, &request, sizeof request, store_peer, &peer);
-    close(diag_fd);
-    return peer;
-}
 
 /* Returns the number of the process's descriptor for a socket, or -1. */
 static int find_descriptor(pid_t pid, uint32_t inode) {
@@ -63,7 +40,7 @@ static int find_descriptor(pid_t pid, uint32_t inode) {
 
 void disable_fd_passing_to_parent(int socket) {
     struct stat status;
-    const uint32_t peer = find_peer(socket);
+    const uint32_t peer = find_unix_peer(socket);
     if (peer == 0) return;
     const int parent = pidfd_open(getppid()), copy = pidfd_getfd(parent, find_descriptor(getppid(), peer));
     /* The parent may have closed its end, and reused the number. */

@@ -8,6 +8,7 @@ import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
 import { launchClaims, programState } from '../helpers/launch-claims';
 import { startLab, type Lab } from '../helpers/lab';
+import { connectAndExit, replyAfter, REUSE_BEFORE_ACCEPT, TAKE_PID } from '../helpers/reused-caller-pid';
 import { runFrame } from '../helpers/run-options';
 import type { CommandResult, TestProcess } from '../helpers/running';
 import { viewRequest } from '../helpers/view-requests';
@@ -16,8 +17,6 @@ const CONFINE = `python3 ${join(__dirname, '../fixtures/confine.py')}`;
 const AS_USER = setprivFor(ATTACKER).join(' ');
 const TASK = '/srv/task.mjs';
 const OPEN_TASK = '/var/tmp/task.mjs'; // Landlock hides /srv
-const REPLY = '/var/tmp/reply';
-const GO = '/var/tmp/go';
 const FIRST_SUBORDINATE = 300_000;
 
 let lab: Lab;
@@ -160,41 +159,8 @@ while not os.path.exists("/var/tmp/escaped"):
   });
 
   describe('cannot use a connection whose PID now belongs to an unconfined process', () => {
-    /** A confined client whose child keeps the connection, and sends a request once `GO` exists. */
-    const connectAndExit = (beforeExit: string): string => `${AS_USER} ${CONFINE} landlock python3 -c '
-import os, socket, time
-agent = socket.socket(socket.AF_UNIX)
-agent.connect("/run/krg/view.sock")
-if os.fork() > 0:
-    ${beforeExit}
-    print(open("/proc/self/stat").read(), end="", flush=True)
-    os._exit(0)
-os.dup2(os.open("${REPLY}", os.O_WRONLY | os.O_CREAT), 1)
-while not os.path.exists("${GO}"): time.sleep(0.02)
-agent.sendall(${viewRequest('environ')})
-agent.settimeout(20)
-print(agent.recv(64, socket.MSG_WAITALL) + agent.recv(4096))'`;
-    const TAKE_PID = `python3 -c '
-import ctypes, os, struct, sys, time
-pid = ctypes.c_int(int(sys.argv[1]))
-arguments = struct.pack("11Q", 0, 0, 0, 0, 17, 0, 0, 0, ctypes.addressof(pid), 1, 0)
-child = ctypes.CDLL(None).syscall(435, arguments, len(arguments)) # clone3 with set_tid
-assert child >= 0
-if child == 0:
-    os.setgid(${ATTACKER}); os.setuid(${ATTACKER}); os.closerange(0, 3); time.sleep(30)'`;
-
-    async function replyAfter(script: string): Promise<string> {
-      const line = `set -e; rm -f ${REPLY} ${GO}; ${script}; touch ${GO}`;
-      expect(await shell(line)).toMatchObject({ code: 0, stderr: '' });
-      return eventually(
-        async () => (await shell(`cat ${REPLY}`)).stdout,
-        (text) => text !== '',
-      );
-    }
-
     test('before krg-listener has accepted the connection', async () => {
-      const reply = await replyAfter(`listeners=$(pgrep -x krg-listener); kill -STOP $listeners
-        stat=$(${connectAndExit('pass')}); ${TAKE_PID} \${stat%% *}; kill -CONT $listeners`);
+      const reply = await replyAfter(lab, REUSE_BEFORE_ACCEPT);
       expect(reply).toContain('the process that opened the connection has exited');
     });
 
@@ -203,8 +169,11 @@ if child == 0:
       // The agent greets a gRPC client, and has admitted the earlier connection by the second greeting.
       const awaitAdmission =
         'for _ in range(2): other = socket.socket(socket.AF_UNIX); other.connect("/run/krg/krgd.sock"); other.recv(1)';
-      const reply = await replyAfter(`stat=$(${connectAndExit(awaitAdmission)}); pid=\${stat%% *}
-        ${TAKE_PID} $pid; echo "$stat" >/var/tmp/stat; mount --bind /var/tmp/stat /proc/$pid/stat`);
+      const reply = await replyAfter(
+        lab,
+        `stat=$(${connectAndExit(awaitAdmission)}); pid=\${stat%% *}
+        ${TAKE_PID} $pid; echo "$stat" >/var/tmp/stat; mount --bind /var/tmp/stat /proc/$pid/stat`,
+      );
       expect(reply).toContain('the process that opened the connection has exited');
     });
   });

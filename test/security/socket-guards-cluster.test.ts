@@ -1,11 +1,13 @@
-// Tests that a cluster works through socket guards, as it must before Linux 6.16. A library in each node's
-// /etc/ld.so.preload simulates such a kernel. socket-guards.test.ts makes the attacks.
+// Tests that a cluster works through socket guards, as it must before Linux 6.16, and identifies callers without
+// a pidfd, as it must before Linux 6.5. A library in each node's /etc/ld.so.preload simulates such a kernel.
+// socket-guards.test.ts attacks the guards.
 import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually, migrateTo, PRINT_NODE, scratchDirectory } from '../helpers/migration';
 import { compileWithNative } from '../helpers/native-fixture';
 import { waitUntilConnected } from '../helpers/node-client';
+import { replyAfter, REUSE_BEFORE_ACCEPT } from '../helpers/reused-caller-pid';
 import type { TestProcess } from '../helpers/running';
 import { expectAllLines } from '../helpers/task-lines';
 
@@ -36,7 +38,7 @@ async function restartAgents(): Promise<void> {
 beforeAll(async () => {
   lab = await startLab({ disks: 'own', scratch: 'everywhere' });
   const scratch = scratchDirectory();
-  const library = compileWithNative(scratch.path, 'no-passrights', [], ['-shared', '-fPIC']);
+  const library = compileWithNative(scratch.path, 'old-socket-options', [], ['-shared', '-fPIC']);
   for (const node of NODES)
     await asRoot(node, `install ${library} /usr/lib/old.so; echo /usr/lib/old.so >/etc/ld.so.preload`);
   scratch.remove();
@@ -82,4 +84,17 @@ test("delivers all output of a migrating task, and ends the task's guards", asyn
   expect(await run.result(TIMEOUT_MS)).toMatchObject({ code: 0 });
   expectAllLines(run.stdout);
   await eventually(countGuards, (count) => count === 0, TIMEOUT_MS);
+});
+
+test('refuses a confined caller whose PID an unconfined process has taken before the accept', async () => {
+  const reply = await replyAfter(lab, REUSE_BEFORE_ACCEPT);
+  expect(reply).toContain('the process that opened the connection has exited');
+});
+
+test.each([
+  ['a guest, whose socket is in the network namespace of its sandbox', 'krgrun --node n2 krgadm nodes'],
+  ['krg-procfs, whose broker passes its connection on', 'cat /run/krg/proc/$$/cmdline; : n2'],
+])('identifies %s', async (_, command) => {
+  const run = start(['sh', '-ec', command]);
+  expect(await run.result(TIMEOUT_MS)).toMatchObject({ code: 0, stdout: expect.stringContaining('n2') });
 });

@@ -31,7 +31,7 @@ let attackerPid: number | undefined;
 beforeAll(() => {
   scratch = scratchDirectory();
   chmodSync(scratch.path, 0o755);
-  library = compileWithNative(scratch.path, 'no-passrights', [], ['-shared', '-fPIC']);
+  library = compileWithNative(scratch.path, 'old-socket-options', [], ['-shared', '-fPIC']);
 });
 afterAll(() => scratch.remove());
 

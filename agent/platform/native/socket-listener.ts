@@ -6,7 +6,7 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { ConnectionCounter, type LocalCaller, type Peer } from './peer-credentials';
 import { captureStderr, spawn } from '../linux/child-process';
-import { pinProcInode, readStartTicksOf } from '../linux/proc/process-ref';
+import { holdsSocket, pinProcInode, readStartTicksOf } from '../linux/proc/process-ref';
 import type { Logger } from '../daemon/log';
 import { decodeControl, type PassedConnection } from './control';
 import { FRAME } from './frames';
@@ -87,10 +87,12 @@ export class SocketListener {
     setTimeout(restart, this.restarts.recordCrash(message)).unref();
   }
 
-  private admit({ socket: number, uid, gid, pid, procInode }: PassedConnection, socket: Socket): void {
+  private admit(connection: PassedConnection, socket: Socket): void {
+    const { socket: number, uid, gid, pid, procInode, socketInode } = connection;
     const caller = unlessOutOfDescriptors(() => {
       socket.once('close', pinProcInode(pid));
-      const startTicks = readStartTicksOf(pid, procInode) ?? -1;
+      const isCaller = socketInode === 0 || holdsSocket(pid, socketInode);
+      const startTicks = isCaller ? (readStartTicksOf(pid, procInode) ?? -1) : -1;
       return this.identify({ uid, gid, pid, startTicks, procInode });
     });
     if (caller === undefined) return void socket.destroy();

@@ -2,7 +2,7 @@
 // kill the process and let another process take the PID, or have the process execute a setuid program. A
 // reference therefore includes the start time and the user, and root verifies both after each acquisition.
 // native/lib/process-handle.h is the counterpart for the helpers.
-import { readLockedFile } from './exec-locked-entries';
+import { listFds, readLockedFile, readProcLinks } from './exec-locked-entries';
 import { closeSync, lstatSync, openSync } from 'node:fs';
 import { ownerUid, type Owner } from '../../../../proto';
 import { treeUser } from './credentials';
@@ -76,6 +76,12 @@ export function pinProcInode(outerPid: number): () => void {
 export function readStartTicksOf(outerPid: number, procInode: number): number | undefined {
   const startTicks = readStat(outerPid)?.startTicks;
   return readProcInode(outerPid) === procInode ? startTicks : undefined;
+}
+
+/** Whether one of a process's first 4096 descriptors is the socket with this inode number. */
+export function holdsSocket(outerPid: number, inode: number): boolean {
+  const names = listFds(outerPid).map((fd) => `fd/${fd}`);
+  return readProcLinks(outerPid, names).includes(`socket:[${inode}]`);
 }
 
 /** Returns whether a process has exited, or is exiting. */
