@@ -209,8 +209,8 @@ export class Restarts {
     }
   }
 
-  // Resolves when krg-restart has removed the images or has been killed, which a user who controls the cgroup
-  // can do. Rejects if krg-restart cannot be started.
+  // Resolves when krg-restart has removed the images or has been killed.
+  // Rejects if krg-restart cannot be started.
   private async spawnRestart(client: RunClient, args: readonly string[]): Promise<void> {
     const program = join(this.agent.nativeDirectory, 'krg-restart');
     const caller = client.detachSocket();

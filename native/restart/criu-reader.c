@@ -51,10 +51,17 @@ void stop_criu_reader(const struct criu_reader *reader) {
     while (waitpid(reader->pid, NULL, 0) < 0 && errno == EINTR) continue;
 }
 
+/*
+ * A restore sends one message for each of CRIU's few stages. The limit keeps a user's CRIU from occupying
+ * this process and its parent, which run outside the user's cgroup.
+ */
+enum { MAX_MESSAGES = 256 };
+
 static void parse_messages(int input, int output) {
     static unsigned char message[CRIU_MAX_BYTES];
     struct criu_response response;
-    for (ssize_t size; (size = recv(input, message, sizeof message, 0)) > 0;)
+    ssize_t size;
+    for (int count = 0; count < MAX_MESSAGES && (size = recv(input, message, sizeof message, 0)) > 0; count++)
         if (parse_criu_response(message, (size_t)size, &response) &&
             write(output, &response, sizeof response) < 0)
             return;

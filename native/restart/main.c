@@ -306,7 +306,7 @@ static const char *enter_criu_credentials(const struct plan *plan) {
 
 /*
  * Moves this process and its session leader (caller.c) into the cgroup of the requesting user, if any. The
- * user may control that cgroup, so the guard must have been started before.
+ * user may be able to freeze or kill that cgroup, so all steps that need root must have finished.
  */
 static void join_caller_cgroup(const struct plan *plan) {
     char path[PATH_MAX], leader[16];
@@ -346,7 +346,6 @@ static pid_t start_criu(const struct plan *plan, int *parent_end, int *log) {
     }
     close(child_end);
     if (log_ends[1] >= 0) close(log_ends[1]);
-    join_caller_cgroup(plan);
     return criu;
 }
 
@@ -400,6 +399,8 @@ static bool roll_back_as_user(const struct plan *plan) {
     pid_t child = fork();
     if (child == 0) {
         open_checkpoint_copies(plan->copies_dir, plan->rollbacks, plan->rollback_count);
+        if (plan->caller_cgroup != NULL && join_cgroup(plan->caller_cgroup) != 0)
+            die(EXIT_REFUSED, "cannot join %s: %m", plan->caller_cgroup);
         switch_to_program_user(plan);
         confine_rollback();
         _exit(roll_back_files(plan->truncations, plan->truncation_count) ? 0 : EXIT_REFUSED);
@@ -592,6 +593,7 @@ int main(int argc, char **argv) {
     block_forwarded_signals();
     restore(&plan);
     mark_restored(&plan);
+    join_caller_cgroup(&plan);
     if (agent >= 0) close(agent);
     end_report(&plan);
     if (plan.caller > 0) switch_to_program_user(&plan);

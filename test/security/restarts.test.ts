@@ -66,6 +66,47 @@ test('allows one checkpoint copy per user at a time, and finishes the restart af
   await restarting.result();
 }, 60_000);
 
+describe("with a CRIU under the user's control", () => {
+  const inNode = (path: string): string => join('/proc', String(lab.initPid('n1')), 'root', path);
+  const FAILPOINT = '/run/krg/failpoints/criu-restore';
+  afterEach(() => rmSync(inNode(FAILPOINT), { force: true }));
+
+  /** Checkpoints a program, and makes the restart run `script` before CRIU. Returns the program's PID. */
+  async function checkpointWithHook(script: string): Promise<string> {
+    const run = startAsUser(lab, 'n1', 'echo $$; exec sleep 1000');
+    const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
+    await asUser(lab, 'n1', `checkpoint --kill ${pid}`);
+    await run.result();
+    const [, criu] = /command = "(.*)"/.exec(await lab.output('n1', ['cat', '/run/krg/krg.toml'])) ?? [];
+    writeFileSync(inNode('/tmp/hook'), `#!/bin/bash\n${script}\nexec ${criu} "$@"\n`, { mode: 0o755 });
+    writeFileSync(inNode(FAILPOINT), 'KRG_CRIU_COMMAND=/tmp/hook');
+    return pid;
+  }
+
+  // The owner of a delegated cgroup can freeze or kill every process in that cgroup.
+  test("root's krg-restart enters the user's cgroup only after the restore", async () => {
+    const pid = await checkpointWithHook('sleep 0.5; grep -h ^0:: /proc/{$$,$PPID}/cgroup >/tmp/cgroups');
+    const enterCgroup =
+      'cd $(findmnt -nfo TARGET -t cgroup2); mkdir caller; echo $$ >caller/cgroup.procs; cd /';
+    const restart = `${enterCgroup}; exec ${setprivFor(ATTACKER).join(' ')} restart ${pid}`;
+    const restarting = lab.spawn('n1', ['sh', '-ec', restart]);
+    await eventually(
+      () => lab.exec('n1', ['bash', '-c', `cat /proc/$(($(ps -o ppid= ${pid})))/{status,cgroup}`]),
+      ({ stdout }) => stdout.includes('Seccomp:\t2') && stdout.includes('0::/caller\n'),
+    );
+    await lab.output('n1', ['kill', pid]);
+    await restarting.result();
+    const cgroups = (await lab.output('n1', ['cat', '/tmp/cgroups'])).split('\n');
+    expect(cgroups).toEqual([expect.stringContaining('/caller'), expect.not.stringContaining('/caller')]);
+  });
+
+  test('a flood of messages ends the restart', async () => {
+    const pid = await checkpointWithHook('while echo invalid >&${@: -1}; do :; done; exit');
+    const { stderr } = await asUser(lab, 'n1', `timeout -s KILL 20 restart ${pid}`);
+    expect(stderr).toContain(`cannot restart process ${pid}`);
+  });
+});
+
 test("does not restart a program with another node's files in a third user's directory", async () => {
   const directory = '/tmp/node-files';
   await lab.output('n1', ['install', '-d', '-o', '52302', directory]);
