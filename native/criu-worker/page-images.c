@@ -2,6 +2,7 @@
 #include "criu-worker/page-images.h"
 
 #include "criu-worker/scratch.h"
+#include "lib/disk-margin.h"
 #include "lib/page-stream.h"
 
 #include <errno.h>
@@ -52,7 +53,10 @@ void receive_page_images(struct page_images *images, int destination) {
     /* Look for a request first. If the pipe is empty afterwards, all data before the request is stored. */
     const ssize_t size = recv(images->socket, &number, sizeof number, MSG_DONTWAIT | MSG_PEEK);
     if (images->file >= 0) {
-        const ssize_t count = splice(images->pipe, NULL, images->file, NULL, PIPE_BYTES, SPLICE_F_NONBLOCK);
+        const ssize_t count =
+            has_disk_margin(images->file, PIPE_BYTES)
+                ? splice(images->pipe, NULL, images->file, NULL, PIPE_BYTES, SPLICE_F_NONBLOCK)
+                : -1;
         if (count == 0 || (count < 0 && errno != EAGAIN)) close_stream(images, count == 0 ? 0 : errno);
         if (count > 0 || images->pipe < 0 || size < 0) return;
     }

@@ -2,6 +2,7 @@
 #include "criu-worker/scratch.h"
 
 #include "lib/detached-mounts.h"
+#include "lib/disk-margin.h"
 #include "lib/errors.h"
 
 #include <dirent.h>
@@ -16,17 +17,24 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
+enum { CHUNK_BYTES = 1 << 20 };
 enum { MAX_NAME_LENGTH = 48 }; /* below MAX_NAME_BYTES of krg-pages, which sends the images */
 
 /* Root's CRIU caches its kernel probe results in /run. An unprivileged CRIU cannot probe the kernel. */
 static const char KERNEL_CACHE[] = "criu.kdat", KERNEL_CACHE_PATH[] = "/run/criu.kdat";
 static const char DUMP_LOG[] = "dump.log";
 
+/* Checks the margin for each chunk, because other dumps write to the same file system concurrently. */
+static ssize_t copy_chunk(int to, int from, off_t remaining) {
+    const size_t size = remaining < CHUNK_BYTES ? (size_t)remaining : CHUNK_BYTES;
+    return has_disk_margin(to, size) ? sendfile(to, from, NULL, size) : -1;
+}
+
 /* Copies exactly `size` bytes into the new file `name`. Returns the new descriptor, or -1 after fail(). */
 static int copy_to_new_file(int from, off_t size, int directory, const char *name) {
     int to = openat(directory, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    ssize_t count = to < 0 ? -1 : 1;
-    while (count > 0 && size > 0 && (count = sendfile(to, from, NULL, (size_t)size)) > 0) size -= count;
+    ssize_t count = to >= 0 && (size > 0 || has_disk_margin(to, 0)) ? 1 : -1;
+    while (count > 0 && size > 0 && (count = copy_chunk(to, from, size)) > 0) size -= count;
     if (count > 0) return to;
     if (count < 0) fail("cannot copy %s: %m", name);
     else fail("%s was truncated during the copy", name);

@@ -5,16 +5,16 @@
  */
 #include "pages/images.h"
 
+#include "lib/disk-margin.h"
 #include "lib/errors.h"
 #include "pages/fetch-broker.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { BLOCK_BYTES = 1 << 16, RESERVED_DISK_BYTES = 64 << 20, RESERVED_DISK_DIVISOR = 16 };
+enum { BLOCK_BYTES = 1 << 16 };
 
 void images_begin(struct images *images) {
     for (uint32_t i = 0; i < images->count; i++) close(images->files[i].fd);
@@ -122,20 +122,6 @@ static bool would_leave_hole(int file, uint64_t offset) {
     return size < 0 || offset > (uint64_t)size;
 }
 
-/*
- * Returns true while the file system has a reserve of free space and inodes. The file system is usually the
- * node's whole /run, and the sender may be untrusted.
- */
-static bool has_disk_reserve(int file) {
-    static const uint64_t RESERVED_INODES = 16384;
-    struct statvfs disk;
-    if (fstatvfs(file, &disk) != 0) return true;
-    if (disk.f_ffree < disk.f_files / RESERVED_DISK_DIVISOR && disk.f_ffree < RESERVED_INODES) return false;
-    uint64_t reserve = (uint64_t)disk.f_blocks * disk.f_frsize / RESERVED_DISK_DIVISOR;
-    return (uint64_t)disk.f_bavail * disk.f_frsize >=
-           (reserve < RESERVED_DISK_BYTES ? reserve : RESERVED_DISK_BYTES);
-}
-
 bool store_write(struct store *store, const struct message *message, const unsigned char *payload) {
     uint16_t length = 0;
     if (message->size >= sizeof length) memcpy(&length, payload, sizeof length);
@@ -150,7 +136,7 @@ bool store_write(struct store *store, const struct message *message, const unsig
         return fail("received image data beyond the end of the file %s (offset %llu, file size %lld)",
                     store->name, (unsigned long long)message->address,
                     (long long)lseek(store->file, 0, SEEK_END));
-    if (!has_disk_reserve(store->file)) return fail("not enough disk space for the images");
+    if (!has_disk_margin(store->file, message->size)) return fail("not enough disk space for the images");
     const unsigned char *bytes = payload + sizeof length + length;
     size_t size = message->size - sizeof length - length;
     for (size_t done = 0; done < size;) {

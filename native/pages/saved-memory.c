@@ -1,6 +1,7 @@
 /* Writes and indexes the memory file of a suspended process. saved-memory.h describes the format. */
 #include "pages/saved-memory.h"
 
+#include "lib/disk-margin.h"
 #include "lib/errors.h"
 #include "lib/process-handle.h"
 #include "pages/serve-memory.h"
@@ -17,7 +18,8 @@ static bool write_extent(struct memory *memory, FILE *file, struct saved_range r
     static char pages[EXTENT_PAGES * KRG_PAGE_BYTES];
     size_t size = range.end - range.start;
     if (!memory_read(memory, range.start, pages, size)) return false;
-    return (fwrite(&range, sizeof range, 1, file) == 1 && fwrite(pages, 1, size, file) == size) ||
+    return (has_disk_margin(fileno(file), size) && fwrite(&range, sizeof range, 1, file) == 1 &&
+            fwrite(pages, 1, size, file) == size) ||
            fail("cannot write the memory to disk: %m");
 }
 

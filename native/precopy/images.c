@@ -6,6 +6,7 @@
  */
 #include "precopy/images.h"
 
+#include "lib/disk-margin.h"
 #include "lib/errors.h"
 #include "lib/page-flags.h"
 #include "precopy/pagemap.h"
@@ -66,6 +67,7 @@ static bool is_zero(const void *page) {
 }
 
 static bool write_pages(const struct output *output, const char *pages, size_t size) {
+    if (size > 0 && !has_disk_margin(output->to, size)) return fail("cannot write memory: %m");
     for (size_t done = 0; done < size;) {
         ssize_t count = write(output->to, pages + done, size - done);
         if (count <= 0) return fail("cannot write memory: %m");

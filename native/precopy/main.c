@@ -122,7 +122,7 @@ static bool confine(void) {
     const struct syscall_rule rules[] = {
         ALLOW_IF_MASKED(openat, 3, ~0600, 0), /* no setuid files */
         ALLOW(renameat), ALLOW(unlinkat), ALLOW(pread64), ALLOW_IF(ioctl, 1, UFFDIO_UNREGISTER),
-        ALLOW_IF(sendto, 0, STDOUT_FILENO), ALLOW_IF(kill, 0, getpid()),
+        ALLOW_IF(sendto, 0, STDOUT_FILENO), ALLOW_IF(kill, 0, getpid()), ALLOW(fstatfs),
     };
     /* clang-format on */
     if (fchdir(dir_fd) != 0 || chroot(".") != 0 || !keep_capabilities(1ULL << CAP_DAC_OVERRIDE))

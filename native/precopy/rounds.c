@@ -6,6 +6,7 @@
 #include "precopy/rounds.h"
 
 #include "lib/byte-queue.h"
+#include "lib/disk-margin.h"
 #include "lib/errors.h"
 #include "lib/mappings.h"
 #include "lib/page-flags.h"
@@ -134,6 +135,7 @@ static bool is_zero(const void *page) {
 
 /* Appends pages to the round's file, leaving holes for zero pages. */
 static bool write_sparse(const struct round *round, const char *pages, size_t size) {
+    if (!has_disk_margin(round->pages, size)) return fail("cannot write memory: %m");
     for (size_t from = 0, to; from < size; from = to) {
         bool zero = is_zero(pages + from);
         for (to = from + KRG_PAGE_BYTES; to < size && is_zero(pages + to) == zero;) to += KRG_PAGE_BYTES;

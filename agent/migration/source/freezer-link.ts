@@ -9,7 +9,7 @@ import { bytesOf } from '../../../proto/byte-text';
 import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../platform/criu/worker';
 import { Cgroups } from '../../platform/linux/cgroups';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
-import { attempt, unlessOutOfDescriptors } from '../../platform/linux/proc/read-text';
+import { attempt } from '../../platform/linux/proc/read-text';
 
 const POLL_INTERVAL_MS = 500;
 
@@ -51,11 +51,16 @@ async function withLink<T>(
   };
   updateLink();
   const timer = setInterval(() => {
-    if (unlessOutOfDescriptors(() => frozen.isFrozenExternally(tree)) !== true) return;
-    frozen.relocateFreezer(tree, () => {
-      onRelocated();
-      updateLink();
-    });
+    try {
+      if (!frozen.isFrozenExternally(tree)) return;
+      frozen.relocateFreezer(tree, () => {
+        onRelocated();
+        updateLink();
+      });
+    } catch {
+      // The disk may be full, and the user may control the parent cgroup. Stopping CRIU could damage the tree,
+      // so CRIU waits for the next attempt, for the parent's thaw, or for its timeout.
+    }
   }, POLL_INTERVAL_MS);
   try {
     return await action(link);
