@@ -65,6 +65,14 @@ export function runCharged(budget: Account['budget'], work: (finish: () => void)
   }
 }
 
+/** Runs `work`, and charges `budget` for the CPU time of its steps until the returned promise settles. */
+export function chargeUntilSettled<Value>(
+  budget: Account['budget'],
+  work: () => Promise<Value>,
+): Promise<Value> {
+  return new Promise((resolve) => runCharged(budget, (finish) => resolve(work().finally(finish))));
+}
+
 /** Like `runCharged`, but charges `budget` only at the end, and only if `work` reports a failure to `finish`. */
 export function runChargedOnFailure(
   budget: Account['budget'],

@@ -36,6 +36,8 @@ import { FRAME } from '../../platform/native/frames';
 import { pagesId, type NativeLink } from '../../platform/native/native-link';
 import { PagesLink } from '../../platform/native/pages-link';
 import { confineDescription } from '../trees/taint';
+import { chargeUntilSettled } from '../../cluster/rpc/async-charges';
+import { budgetOf } from '../../cluster/rpc/peer-budget';
 import type { AgentContext } from '../../context';
 import { sampleResumedWaits } from './resumed-waits';
 import type { PostcopyClient } from './postcopy-client';
@@ -426,10 +428,18 @@ export class IncomingMigrations {
       },
       earlyShim,
       shim: undefined,
-      outcome: Promise.resolve().then(() => this.restoreUntilPaused(tree, restoring, expected)),
+      outcome: Promise.resolve().then(() =>
+        this.chargeSource(tree, () => this.restoreUntilPaused(tree, restoring, expected)),
+      ),
     };
     tree.processes = images.description.processes.map(({ pid }) => pid);
     enterPhase(tree, restoring);
+  }
+
+  // The restore outlives the request that starts it, and an untrusted source chooses the cost of the images.
+  private chargeSource<Value>({ source }: IncomingTree, work: () => Promise<Value>): Promise<Value> {
+    if (this.agent.peers.isTrusted(source) || source === this.agent.peers.self.id) return work();
+    return chargeUntilSettled(budgetOf({ id: source, isUntrusted: true }), work);
   }
 
   // Restores the tree. A failure is returned instead of thrown, and the home node receives the refusal in the

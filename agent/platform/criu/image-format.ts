@@ -11,6 +11,7 @@ const HEADER_BYTES = 8; // two 32-bit magic numbers
 const LENGTH_BYTES = 4; // before each entry
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
+const START_GROUP = 3;
 const MAX_VARINT_BYTES = 10;
 const MAX_IMAGE_BYTES = 16 << 20; // the size limit of one message between nodes
 // Limits the entries of an image and the fields of a message. The edits visit one item at a time.
@@ -132,7 +133,9 @@ function readValue(reader: Reader, type: number): Field['value'] {
 }
 
 // protobufjs scans a varint or a group of any length, but the work limit assumes a constant cost per field.
+// CRIU writes no groups.
 function skipValue(reader: Reader, type: number): void {
+  if (type === START_GROUP) throw new Error('a CRIU image has a malformed field');
   const from = reader.pos;
   reader.skipType(type);
   if (type !== LENGTH_DELIMITED && reader.pos - from > MAX_VARINT_BYTES)

@@ -30,19 +30,13 @@ export function withShimSession(image: Buffer, shimPid: number): Buffer {
   const root = entriesOf(image)[0]?.message;
   if (root === undefined) return image;
   const rootPid = numberIn(root, PSTREE_FIELD.pid);
-  const externalFields = [PSTREE_FIELD.group, PSTREE_FIELD.session].filter(
-    (field) => numberIn(root, field) !== rootPid,
-  );
-  return changeEntries(image, (entry) =>
-    withFields(
-      entry,
-      new Map(
-        externalFields
-          .filter((field) => numberIn(entry, field) === numberIn(root, field))
-          .map((field) => [field, shimPid]),
-      ),
-    ),
-  );
+  const externalIds = [PSTREE_FIELD.group, PSTREE_FIELD.session]
+    .map((field) => ({ field, id: numberIn(root, field) }))
+    .filter(({ id }) => id !== rootPid);
+  return changeEntries(image, (entry) => {
+    const matches = externalIds.filter(({ field, id }) => numberIn(entry, field) === id);
+    return withFields(entry, new Map(matches.map(({ field }) => [field, shimPid])));
+  });
 }
 
 /**

@@ -2,6 +2,7 @@
 // agent left behind: resume, abort, failure of the shim, and polling the home node.
 import { EventEmitter } from 'node:events';
 import { totalmem } from 'node:os';
+import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import type { GuestRecord } from '../../../../../agent/platform/daemon/record-store';
 import { IncomingMigrations } from '../../../../../agent/migration/target/incoming-migrations';
 import { FRAME } from '../../../../../agent/platform/native/frames';
@@ -175,4 +176,21 @@ test.each([
     }),
   );
   expect(replies.at(-1)).toMatchObject({ error: { code } });
+});
+
+test.each([
+  [FIRST_UNTRUSTED, true],
+  [2, false],
+])('charges the asynchronous steps of a restore to the source %i: %s', async (source, isCharged) => {
+  const charge = jest.spyOn(budgetOf({ id: source, isUntrusted: isCharged }), 'charge');
+  const restoreUntilPaused = async (): Promise<void> => {
+    await new Promise(setImmediate);
+    charge.mockClear();
+  };
+  Object.assign(incoming, { restoreUntilPaused });
+  const phase = { name: 'expected', plan: { clockOffsets: {} }, outcome: Promise.resolve() };
+  const tree = { source, phase };
+  incoming['restore'](tree as never, phase as never, { description: { processes: [] } } as never);
+  await tree.phase.outcome;
+  expect(charge.mock.calls.length > 0).toBe(isCharged);
 });
