@@ -35,7 +35,8 @@ static _Noreturn void run_broker(int server) {
 }
 
 void confine_server(int device) {
-    static const struct syscall_rule RULES[] = {ALLOW(sendto), ALLOW(recvmsg), ALLOW(shutdown)};
+    static const struct syscall_rule RULES[] = {ALLOW(sendto), ALLOW(recvmsg), ALLOW(shutdown),
+                                                ALLOW(eventfd2), ALLOW_THREADS};
     int ends[2];
     pid_t child = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0 ? fork() : -1;
     if (child < 0) die(EXIT_REFUSED, "cannot start the broker: %m");

@@ -36,14 +36,27 @@ static bool is_requested(unsigned kind, long now) {
     return requested_ms[kind] != 0 && now - requested_ms[kind] < KIND_RETENTION_MS;
 }
 
-/* Returns whether the agent has sent a regular reply, which is valid until the next call. */
-static bool call_agent(enum frame_type type, const void *request, struct frame *reply) {
+struct agent_call {
+    enum frame_type type;
+    const void *request;
+    struct frame *reply;
+    bool has_reply;
+};
+
+static void perform_call(void *context) {
+    struct agent_call *call = context;
     int agent = connect_through_broker();
-    if (agent < 0) return false;
-    const bool has_reply = view_request(agent, type, request, reply) && reply->type == type;
+    if (agent < 0) return;
+    call->has_reply = view_request(agent, call->type, call->request, call->reply);
     shutdown(agent, SHUT_RDWR); /* the broker still has a copy */
     close(agent);
-    return has_reply;
+}
+
+/* Returns whether the agent has sent a regular reply, which is valid until the next call. */
+static bool call_agent(enum frame_type type, const void *request, struct frame *reply) {
+    struct agent_call call = {.type = type, .request = request, .reply = reply};
+    run_while_serving_reads(perform_call, &call);
+    return call.has_reply && reply->type == type;
 }
 
 /* Without the agent, only old data is available, so all nodes are marked as unresponsive. */
@@ -60,18 +73,21 @@ static bool replace_view(const struct frame *reply) {
 
 static void refresh_view(long now) {
     char *kinds[KIND_COUNT];
+    bool requested[KIND_COUNT] = {false}; /* a READ during the call can change `requested_ms` */
     ViewRequest *request = CONTROL(view_request, .kinds = kinds);
     struct frame reply;
-    if (now - failed_ms < FAILURE_BACKOFF_MS) return;
+    /* A read(2) loses nothing, because the kernel first requests the size, which refreshes the view. */
+    if (is_serving_read() || now - failed_ms < FAILURE_BACKOFF_MS) return;
     for (unsigned kind = PART_FILES; kind < KIND_COUNT; kind++)
-        if (is_requested(kind, now)) kinds[request->n_kinds++] = control_string(kind_name(kind));
+        if ((requested[kind] = is_requested(kind, now)))
+            kinds[request->n_kinds++] = control_string(kind_name(kind));
     if (!call_agent(FRAME_VIEW, request, &reply) || !replace_view(&reply)) {
         mark_stale(now_ms());
         return;
     }
     fetched_ms = now_ms();
     clock_gettime(CLOCK_REALTIME, &fetched_at);
-    for (unsigned kind = PART_FILES; kind < KIND_COUNT; kind++) present[kind] = is_requested(kind, now);
+    memcpy(present, requested, sizeof present);
 }
 
 const struct view *live_view(long max_age_ms) {

@@ -27,8 +27,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { FUSE_MINOR = 31 };       /* no newer feature is used, and older kernels support this version */
-enum { REQUEST_BYTES = 65536 }; /* the kernel requires at least two pages */
+enum { FUSE_MINOR = 31 }; /* no newer feature is used, and older kernels support this version */
 
 /*
  * How long the kernel caches the existence of a process. If the process exits within this time, reads fail as
@@ -41,7 +40,7 @@ static const uint64_t ENTRY_TTL_S = 1;
  */
 static const uint32_t SIZE_TTL_NS = 200000000;
 
-static char buffer[262144]; /* holds the contents of one file */
+enum { MAX_FILE_BYTES = 262144 };
 
 static bool needs_open_replies = true;
 /* False for a user's private mount, which shows only what the agent has given to that user's krgtop. */
@@ -80,6 +79,7 @@ static void handle_init(int device, const struct fuse_in_header *request, const 
  * time. A changed mtime makes the kernel drop its cached contents (FUSE_AUTO_INVAL_DATA).
  */
 static int fill_size_and_times(struct node node, struct fuse_attr *attributes) {
+    static char buffer[MAX_FILE_BYTES];
     struct timespec time = live_time();
     const char *text;
     size_t length = 0;
@@ -162,6 +162,7 @@ static void handle_open(int device, const struct fuse_in_header *request) {
 
 static void handle_read(int device, const struct fuse_in_header *request,
                         const struct fuse_read_in *read_in) {
+    static char buffer[MAX_FILE_BYTES];
     const char *text = buffer;
     size_t length = 0;
     int error = read_node(decode_node(request->nodeid), buffer, sizeof buffer, &text, &length);
@@ -227,9 +228,7 @@ static void handle_statfs(int device, const struct fuse_in_header *request) {
     reply(device, request, 0, &response, sizeof response);
 }
 
-static void dispatch_request(int device, const struct fuse_in_header *request, const void *payload,
-                             size_t size) {
-    (void)size;
+static void dispatch_request(int device, const struct fuse_in_header *request, const void *payload) {
     switch (request->opcode) {
     case FUSE_INIT: handle_init(device, request, payload); return;
     case FUSE_LOOKUP: handle_lookup(device, request, payload); return;
@@ -243,10 +242,6 @@ static void dispatch_request(int device, const struct fuse_in_header *request, c
     case FUSE_STATFS: handle_statfs(device, request); return;
     case FUSE_RELEASE:
     case FUSE_RELEASEDIR: reply(device, request, 0, NULL, 0); return;
-    case FUSE_FORGET:
-    case FUSE_BATCH_FORGET:
-    case FUSE_INTERRUPT:
-        return; /* the server keeps no per-inode state, and no request takes long */
     /* after ENOSYS, the kernel stops sending this request type */
     default: reply(device, request, ENOSYS, NULL, 0); return;
     }
@@ -265,20 +260,6 @@ static int mount_view(const char *directory) {
     return device;
 }
 
-static void serve(int device) {
-    static _Alignas(8) char bytes[REQUEST_BYTES];
-    for (;;) {
-        ssize_t count = read(device, bytes, sizeof bytes - 1);
-        if (count < 0 && errno == ENODEV) return; /* unmounted in all namespaces */
-        if (count < 0 && (errno == EINTR || errno == ENOENT || errno == EAGAIN)) continue;
-        if (count < (ssize_t)sizeof(struct fuse_in_header))
-            die(EXIT_REFUSED, "cannot read from /dev/fuse: %m");
-        bytes[count] = '\0';
-        dispatch_request(device, (const struct fuse_in_header *)(const void *)bytes,
-                         bytes + sizeof(struct fuse_in_header), (size_t)count);
-    }
-}
-
 int main(int argc, char **argv) {
     program_name = "krg-procfs";
     long device;
@@ -289,6 +270,5 @@ int main(int argc, char **argv) {
     is_shared_mount = !mounted;
     if (!mounted) device = mount_view(argv[1]);
     confine_server((int)device);
-    serve((int)device);
-    return 0;
+    serve_requests((int)device, dispatch_request);
 }

@@ -71,6 +71,22 @@ void confine_server(int device);
 /* Returns a new connection to the agent's view.sock, or -1. Exits if the broker has died. */
 int connect_through_broker(void);
 
+/* request-loop.c: receives the FUSE requests, and keeps page faults from waiting for the agent. */
+
+typedef void request_handler(int device, const struct fuse_in_header *request, const void *payload);
+
+/* Passes each request that needs a reply to `handle`. Exits when the file system is unmounted. */
+_Noreturn void serve_requests(int fuse_device, request_handler *handle);
+
+/*
+ * Calls `run` in another thread, and answers READ requests until `run` returns. `run` must not touch the
+ * view. Does not call `run` if no thread can be created.
+ */
+void run_while_serving_reads(void (*run)(void *context), void *context);
+
+/* Whether the current request must be answered from the cached view, without a call to the agent. */
+bool is_serving_read(void);
+
 /* descriptors.c: the contents of /proc/PID/fd. */
 
 struct descriptor_list {

@@ -131,6 +131,32 @@ describe('a forged process list', () => {
   });
 });
 
+// The faulting process can hold a kernel lock that the agent needs.
+test('krg-procfs serves a page fault while other requests wait for the agent', async () => {
+  const script = `
+import mmap, os, signal, subprocess, sys, time
+agent = int(sys.argv[1])
+file = os.open("/run/krg/proc/meminfo", os.O_RDONLY)
+mapping = mmap.mmap(file, 8, prot=mmap.PROT_READ)
+directories = [os.open("/run/krg/proc", os.O_RDONLY) for _ in range(32)]
+os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+count_threads = lambda: len(os.listdir(f"/proc/{sys.argv[2]}/task"))
+os.kill(agent, signal.SIGSTOP)
+lister = subprocess.Popen(["sh", "-c", "while sleep 0.1; do ls /run/krg/proc; done >/dev/null"])
+try:
+    deadline = time.monotonic() + 10
+    while count_threads() < 2 and time.monotonic() < deadline: time.sleep(0.01)
+    for directory in directories: os.close(directory)
+    print(mapping[:].decode(), count_threads())
+finally:
+    lister.kill()
+    os.kill(agent, signal.SIGCONT)`;
+  // The second thread exists only during a call to the agent.
+  expect(await shell('n1', `python3 -c '${script}' $(pgrep -ox krgd) $(pgrep -ox krg-procfs)`)).toBe(
+    'MemTotal 2',
+  );
+});
+
 test("runs krg-procfs and krg-dispatch's router without privileges", async () => {
   const [server] = await pidsOf('n1', '-x krg-procfs');
   const [router] = await pidsOf('n1', '-n -x krg-dispatch');
