@@ -4,7 +4,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeJobsRunDirectory, restoreMarkPath } from '../../agent/checkpoint/jobs/auto-restart';
+import {
+  isRestorerOf,
+  makeJobsRunDirectory,
+  restoreMarkPath,
+} from '../../agent/checkpoint/jobs/auto-restart';
 import { HomeKillDetector } from '../../agent/checkpoint/jobs/home-kills';
 import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
 import { Jobs, openJobStore } from '../../agent/checkpoint/jobs/jobs';
@@ -137,6 +141,27 @@ test.each([
     }
   },
 );
+
+test("does not take a user's process with a forged auxiliary vector for krg-restart", async () => {
+  const imposter = `
+import ctypes, struct, sys
+prctl, stat = ctypes.CDLL(None).prctl, open("/proc/self/stat").read().split()
+vector = (ctypes.c_ulong * 6)(12, 0, 23, 0, 0, 0) # AT_EUID and AT_SECURE are 0
+layout = [int(stat[field - 1]) for field in (26, 27, 45, 46, 47, 47, 28, 48, 49, 50, 51)]
+request = struct.pack("12QIi", *layout, ctypes.addressof(vector), 48, -1)
+prctl(15, b"krg-restart") # PR_SET_NAME
+print(prctl(35, 14, request, len(request), 0), flush=True) # PR_SET_MM_MAP
+sys.stdin.read()`;
+  const mark = `mark=${restoreMarkPath(scratch.path, PENDING)}`;
+  const child = spawn('/usr/bin/python3', ['-c', imposter, mark], { uid: BOB, gid: BOB, cwd: '/' });
+  try {
+    expect(String(await once(child.stdout, 'data')).trim()).toBe('0');
+    expect(isRestorerOf(child.pid ?? 0, scratch.path, PENDING)).toBe(false);
+  } finally {
+    child.kill();
+    await once(child, 'close');
+  }
+});
 
 test("does not credit a job's checkpoints to a later holder of the PID", async () => {
   const { remoteTrees } = await startAgent([PENDING]);

@@ -17,8 +17,8 @@ import type { Restarts } from '../restarts';
 import type { StoredCheckpoint, Manifest } from '../store';
 import { readFileSnapshot } from '../read-write-files';
 import { spawn } from '../../platform/linux/child-process';
-import { attempt, readArgs, readStat } from '../../platform/linux/proc/proc';
-import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
+import { attempt, readStat } from '../../platform/linux/proc/proc';
+import { isRootHelperWith } from '../../platform/linux/proc/process-ref';
 import type { AgentContext } from '../../context';
 import { revalidateCredentials } from './accounts';
 import {
@@ -92,8 +92,7 @@ export function readRestoreMark(runDirectory: string, record: JobRecord): number
 export function isRestorerOf(outerPid: number, runDirectory: string, record: JobRecord): boolean {
   return (
     readStat(outerPid)?.comm === RESTART_PROGRAM &&
-    wasStartedByUser(outerPid, 0) &&
-    readArgs(outerPid).includes(`mark=${restoreMarkPath(runDirectory, record)}`)
+    isRootHelperWith(outerPid, `mark=${restoreMarkPath(runDirectory, record)}`)
   );
 }
 
@@ -154,8 +153,9 @@ export async function restartJob(
     const takeover = await checkPathOwners(agent, directory, credentials.value);
     if (takeover !== undefined) return takeover;
     const obstacle = keepsFiles ? undefined : await findLostOutput(agent, directory, credentials.value);
+    // The first argument is the mark, which `isRestorerOf` would not find after a long list of files.
     return obstacle === undefined
-      ? spawnRestart(agent, job.id, manifest, [...rollback, ...args])
+      ? spawnRestart(agent, job.id, manifest, [...args.slice(0, 1), ...rollback, ...args.slice(1)])
       : { obstacle };
   });
   if (typeof report === 'object') {
@@ -186,8 +186,8 @@ function findStreamHolders(table: AgentContext['table'], socket: string): number
   return table
     .all()
     .filter(
-      ({ outerPid, uid, stat }) =>
-        uid === 0 && stat.comm === STREAM_HOLDER_PROGRAM && readArgs(outerPid)[1] === `socket=${socket}`,
+      ({ outerPid, stat }) =>
+        stat.comm === STREAM_HOLDER_PROGRAM && isRootHelperWith(outerPid, `socket=${socket}`),
     )
     .map(({ outerPid }) => outerPid);
 }

@@ -9,7 +9,8 @@ import { CriuWorker, type SandboxDumpOptions } from './worker';
 import type { Failpoints } from '../daemon/failpoints';
 import type { GuestNamespace } from '../linux/guest-namespace';
 import { toOwner, treeUser } from '../linux/proc/credentials';
-import { listPids, readArgs, readStatus, readStatusText } from '../linux/proc/proc';
+import { listPids, readStatusText } from '../linux/proc/proc';
+import { isRootHelperWith } from '../linux/proc/process-ref';
 import type { NodeProcess } from '../linux/process-table';
 import { ANSWERS_FILE } from './image-prctl';
 import { renderSkipFile, type LazyProcess } from './lazy-pages';
@@ -153,7 +154,7 @@ function removeSkipFiles(file: string): void {
 /** Whether a CRIU dump worker for the tree exists. A previous agent may have started the worker. */
 export function isBeingDumped(runDirectory: string, pid: number): boolean {
   const variable = skipVariable(skipFileOf(runDirectory, pid));
-  return listPids().some((worker) => readStatus(worker)?.uid === 0 && readArgs(worker).includes(variable));
+  return listPids().some((worker) => isRootHelperWith(worker, variable));
 }
 
 /**

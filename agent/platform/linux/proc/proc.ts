@@ -343,16 +343,6 @@ function readSeccomp(pid: number, text: string): { strict: boolean; filters: num
 }
 
 /**
- * Returns the command line of a process. The read blocks while the kernel holds the process's mmap lock, so
- * use this function only for krg's own root processes. For other processes, even frozen ones, use
- * agent/platform/native/proc-memory-reader.ts.
- */
-export function readArgs(pid: number): string[] {
-  const text = attempt(() => readProcFile(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
-  return text === '' ? [] : text.replace(/\0$/, '').split('\0');
-}
-
-/**
  * Returns the target of a link in /proc/PID, such as exe, cwd, root or ns/pid. See `readProcLinks` for the
  * encoding, and for the target in a stalled process.
  */

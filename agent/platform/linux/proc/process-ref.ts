@@ -6,7 +6,7 @@ import { listFds, readLockedFile, readProcLinks } from './exec-locked-entries';
 import { closeSync, lstatSync, openSync } from 'node:fs';
 import { ownerUid, type Owner } from '../../../../proto';
 import { treeUser } from './credentials';
-import { attempt, isNonDumpable, PF_EXITING, readStat, readStatusText } from './proc';
+import { attempt, isNonDumpable, PF_EXITING, readStat, readStatus, readStatusText } from './proc';
 import { O_PATH } from '../open-flags';
 
 /** The bit of `ProcStat.flags` that marks a thread with a fatal signal, even during the core dump. */
@@ -126,11 +126,24 @@ export function isUnchanged(ref: ProcessRef): boolean {
 /**
  * Whether the user executed the process's current program, and gained no privileges by that. The auxiliary
  * vector records the state at the time of execve(2), even if the program has dropped its privileges since.
- * AT_SECURE is set for setuid, setgid and file capabilities.
+ * AT_SECURE is set for setuid, setgid and file capabilities. Any process can replace its own vector with
+ * prctl(2), so the real UID must match too.
  */
 export function wasStartedByUser(outerPid: number, uid: number): boolean {
   const vector = readAuxiliaryVector(outerPid);
-  return vector.get(AT.euid) === uid && vector.get(AT.secure) === 0;
+  return vector.get(AT.euid) === uid && vector.get(AT.secure) === 0 && readStatus(outerPid)?.uid === uid;
+}
+
+/**
+ * Whether root has started the process with `argument` in the first 4096 bytes of its command line. Recognizes a
+ * helper of an earlier agent, and does not wait for a process that holds its mmap lock.
+ */
+export function isRootHelperWith(outerPid: number, argument: string): boolean {
+  return (
+    readStatus(outerPid)?.uid === 0 && // spares most processes the slower reads
+    wasStartedByUser(outerPid, 0) &&
+    Buffer.from(readLockedFile(outerPid, 'cmdline') ?? '', 'latin1').includes(`\0${argument}\0`)
+  );
 }
 
 /** Whether a user other than root executed the process's current program, as with sudo. */
