@@ -1,6 +1,6 @@
 /*
  * krg-proc-reader.node is a Node.js addon that reads files and links in /proc/PID synchronously, but without
- * waiting for the process. A user can make such a read wait indefinitely in two ways:
+ * waiting for the process. A user can make such a read wait indefinitely in three ways:
  *
  * - A process holds its exec_update_lock during execve(2), and can keep the lock for any time, for example
  *   while it closes a file on a FUSE file system that does not respond. On Linux 6.1 and 6.12, stat, io, auxv
@@ -8,6 +8,8 @@
  * - An access to /proc/PID/fd holds each open file for a moment. If the process closes its descriptor in that
  *   moment, the reader makes the last close. The last close of a pipe that splice(2) keeps locked ignores
  *   even SIGKILL.
+ * - A read of stat or status holds the address space for a moment. If the process exits in that moment, the
+ *   reader unmaps the process's files, and waits for their FUSE servers.
  *
  * A child process, krg-proc-reader (main.c), therefore makes the system calls, and the addon abandons the
  * child as soon as the child waits for a lock. A thread would not do: a blocked thread keeps the agent from
@@ -203,7 +205,7 @@ static bool get_string(napi_env environment, napi_value value, char *text, size_
 }
 
 /*
- * read(directory, paths, kind, buffer) reads one directory, or up to 64 other entries, of the process that
+ * read(directory, paths, kind, buffer) reads one file or directory, or up to 64 links, of the process that
  * has `directory` in a /proc. Spaces separate the paths. For each path, the buffer receives a 32-bit length
  * or negative errno, followed by that many bytes.
  *

@@ -59,8 +59,8 @@ static ssize_t read_mode(const char *path, char *text, size_t capacity) {
 static void read_entries(struct request *request, struct reply *reply) {
     static ssize_t (*const READERS[KIND_COUNT])(const char *, char *, size_t) = {read_file, read_link,
                                                                                  read_directory, read_mode};
-    /* A directory gets the whole buffer. */
-    const int max_count = request->kind == KIND_DIRECTORY ? 1 : MAX_ENTRIES;
+    /* A file or directory gets the whole buffer. */
+    const int max_count = request->kind == KIND_FILE || request->kind == KIND_DIRECTORY ? 1 : MAX_ENTRIES;
     const size_t capacity = MAX_RESULT_BYTES / (size_t)max_count - sizeof(int32_t);
     char *rest = NULL, *end = reply->result;
     char *path = strtok_r(request->paths, " ", &rest);

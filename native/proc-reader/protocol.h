@@ -11,7 +11,7 @@
 
 enum {
     MAX_ENTRIES = 64,
-    MAX_ENTRY_BYTES = 4096, /* the longest link target; the files that the agent reads here are shorter */
+    MAX_ENTRY_BYTES = 4096, /* the longest link target */
     MAX_RESULT_BYTES = MAX_ENTRIES * (sizeof(int32_t) + MAX_ENTRY_BYTES),
 };
 

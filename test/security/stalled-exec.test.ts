@@ -15,7 +15,11 @@ import {
   readSecurityContext,
   type SecurityContext,
 } from '../../agent/platform/linux/proc/confinement';
-import { limitWaitsForExec, loadProcReader } from '../../agent/platform/linux/proc/exec-locked-entries';
+import {
+  limitWaitsForExec,
+  loadProcReader,
+  readStatusFile,
+} from '../../agent/platform/linux/proc/exec-locked-entries';
 import {
   listPids,
   readFdAccess,
@@ -213,6 +217,13 @@ test.each(['SIGKILL', 'SIGSTOP'])('reads on after root has sent %s to krg-proc-r
   expect(readProcLink(process.pid, 'exe')).toBe(process.execPath);
 });
 
+// The reader of a status frees the address space if the process exits meanwhile, which a FUSE server can block.
+test('leaves the read of a status to krg-proc-reader', () => {
+  loadProcReader(NATIVE_DIRECTORY, jest.fn());
+  expect(readStatusFile('/proc/self')).toMatch(/^Name:\tkrg-proc-reader\n/);
+  expect(() => readStatusFile('/proc/0')).toThrow('ENOENT');
+});
+
 // A file that is mounted over the label stands in for AppArmor, which the kernel may lack.
 test.each([
   ['unconfined\n', undefined],
@@ -232,7 +243,7 @@ test.each([
 });
 
 test('no other module of the agent reads an entry that waits for execve or for a last close', () => {
-  const entry = String.raw`/proc/\$\{.*/(stat|io|auxv|syscall|personality|fd|fdinfo/.*)${'`'}`;
+  const entry = String.raw`/proc/\$\{.*/(stat|statm|status|cmdline|io|auxv|syscall|personality|fd|fdinfo/.*)${'`'}`;
   const pattern = String.raw`read\w*\(.*(${entry})|readlink(Sync)?\(.(/proc/)?\$`;
   const found = execFileSync('grep', ['-rlE', pattern, 'agent'], { cwd: join(__dirname, '../..') });
   expect(String(found)).toBe('agent/platform/linux/proc/exec-locked-entries.ts\n');

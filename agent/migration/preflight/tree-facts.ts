@@ -5,7 +5,11 @@
 // and may run in a sandbox: namespaces that give the guest the home node's files and network. A deputy
 // replaces each migrated process on the home node, and relays the channels, which are the descriptors that
 // lead outside the tree.
-import { findStalledProcess, readProcLinks } from '../../platform/linux/proc/exec-locked-entries';
+import {
+  findStalledProcess,
+  readProcLinks,
+  hasDetachedRoot,
+} from '../../platform/linux/proc/exec-locked-entries';
 import type { Owner, Terminals, UserCredentials__Output } from '../../../proto';
 import { isRecordOf, type CapabilityRecord } from '../../../proto/capability-cgroup';
 import { textOf } from '../../../proto/byte-text';
@@ -69,7 +73,6 @@ import {
   type ProcMap,
 } from '../../platform/linux/proc/proc';
 import { toOwner, type FileUser, type TreeUser } from '../../platform/linux/proc/credentials';
-import { hasDetachedRoot } from '../../platform/linux/proc/read-text';
 import { isUnchanged, processRef } from '../../platform/linux/proc/process-ref';
 import { confinementReason, labelReason, readTreeCredentials } from './confinement';
 import type { FileLookup } from './file-identity';

@@ -2,7 +2,7 @@
 // module, and each request names the access that it needs. The agent refuses users whom krg.toml does not
 // list, subordinate UIDs, and processes whose confinement the request would lift. See
 // docs/design/threat-model.md.
-import { unlessStalled } from '../../platform/linux/proc/exec-locked-entries';
+import { unlessStalled, hasDetachedRoot } from '../../platform/linux/proc/exec-locked-entries';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
@@ -16,7 +16,6 @@ import {
   type SecurityContext,
 } from '../../platform/linux/proc/confinement';
 import { readStartTicksOf } from '../../platform/linux/proc/process-ref';
-import { hasDetachedRoot } from '../../platform/linux/proc/read-text';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { probeCgroup, probeConfinement, type ProbeResult } from '../../platform/native/confinement-probe';
 import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';

@@ -1,20 +1,23 @@
 // Reads the entries of /proc/PID that wait while the process is inside execve(2): stat, io, auxv, syscall,
 // personality and all links. A user or an untrusted node can keep a process there for any time, so the agent
 // must read these entries only through this module. See docs/design/threat-model.md.
-// The same holds for a listing of /proc/PID/fd, which can block in the last close of a user's file.
+// The same holds for a listing of /proc/PID/fd, which can block in the last close of a user's file, and for
+// status and mountinfo, whose reader can drop the last reference to an address space or a mount namespace.
 //
 // The addon in native/proc-reader/addon.c reports a read that would block, and this module repeats the read for a
 // limited time. After that time, the process counts as *stalled*. A stalled process must not look like an exited
 // one, so its stat is the last one read, and its links have a target that equals no real target.
 //
 // Each thread tracks stalls separately. Rootless agents and commands do not load the addon, and simply wait.
-import { accessSync, lstatSync, opendirSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { accessSync, lstatSync, opendirSync, readdirSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename, join } from 'node:path';
+import { getSystemErrorName } from 'node:util';
 import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
 import { accountOf } from '../subordinate-ranges';
-import { attempt, readProcFile, readStatusFile } from './read-text';
+import { findSubstituteStatus, MAX_USUAL_STATUS_BYTES, substituteLongStatus } from './long-statuses';
+import { attempt, BUFFER_BYTES, readLongProcFile, readProcFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
 /** In the order of `enum entry_kind` in native/proc-reader/protocol.h. */
@@ -31,6 +34,8 @@ const [MAX_ENTRIES, LENGTH_BYTES, MAX_ENTRY_BYTES] = [64, 4, 4096];
 export const MAX_NAMES = 4096;
 const DIRECTORY_KEY = 'krg-proc-reader'; // tells worker threads where the addon is
 const RETRY_INTERVAL_MS = 1;
+const MAX_STATUS_ATTEMPTS = 4;
+const NO_DIRECTORY = '-'; // makes the addon ignore the readers that a process has blocked before
 const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4)); // for a synchronous sleep with Atomics.wait
 
 interface Addon {
@@ -86,12 +91,60 @@ export function findStalledProcess(uid: number): number | undefined {
 }
 
 /**
- * Returns a file of up to 4096 bytes, decoded as latin1, or undefined if the process has exited or is stalled.
+ * Returns the result of one read of a file, with a buffer of at least 64 KiB,
+ * decoded as latin1, or undefined if the process has exited or is stalled.
  *
  * @param name relative to /proc/PID, such as `io` or `task/TID/syscall`
  */
 export function readLockedFile(pid: number, name: string): string | undefined {
   return readEntry(`/proc/${pid}`, name, 'file');
+}
+
+/**
+ * Reads the status file in a process's or thread's directory, even if the process is stalled. Throws if the file
+ * cannot be opened or read. `directory` must contain a PID, because /proc/self would denote krg-proc-reader.
+ *
+ * Never read a status file in another way. The first line has the name that the process chose, in which the
+ * kernel escapes only newlines. JavaScript's `^` also matches after a carriage return, so the name could forge
+ * a field such as `Groups`. A user can also make the file expensive to read (long-statuses.ts).
+ */
+export function readStatusFile(directory: string): string {
+  const substitute = findSubstituteStatus(directory);
+  if (substitute !== undefined) return substitute;
+  const path = `${directory}/status`;
+  const text = readStatusStart(path);
+  const shortened = text.length > MAX_USUAL_STATUS_BYTES ? substituteLongStatus(directory) : undefined;
+  if (shortened !== undefined) return shortened;
+  // Root can assign so many groups that the capabilities and the seccomp mode do not fit the buffer.
+  return (text.length < BUFFER_BYTES ? text : readLongProcFile(path)).replaceAll('\r', '?');
+}
+
+// If the process exits during the read, the reader frees the address space, and waits for the FUSE server of each
+// mapped file. The next reader no longer finds that address space, and so does not block. Repeated failures mean
+// that no reader can start, and a running process must not pass for an exited process then.
+function readStatusStart(path: string): string {
+  for (let attempts = 0; addon !== undefined && attempts < MAX_STATUS_ATTEMPTS; attempts++) {
+    const { read, buffer } = addon;
+    if (!read(NO_DIRECTORY, path, ENTRY_KINDS.indexOf('file'), buffer)) continue;
+    const length = buffer.readInt32LE();
+    if (length < 0) throw readError(length, path);
+    return buffer.toString('latin1', LENGTH_BYTES, LENGTH_BYTES + length);
+  }
+  return readProcFile(path);
+}
+
+function readError(negativeErrno: number, path: string): Error {
+  const code = getSystemErrorName(negativeErrno);
+  return Object.assign(new Error(`${code}: cannot read ${path}`), { code });
+}
+
+/**
+ * Returns whether the root directory is a detached mount, which the link in /proc shows as `/`. Also returns true
+ * for a stalled process. Check the mount namespace first, because a user can make the table of another namespace
+ * slow to read.
+ */
+export function hasDetachedRoot(pid: number): boolean {
+  return unlessStalled(() => readLockedFile(pid, 'mountinfo') === '') ?? true; // reads only about one page
 }
 
 /**
@@ -169,7 +222,7 @@ function identifyDirectory(directory: string): string | undefined {
 
 // Without the addon. The results have the addon's format.
 const DIRECT_READS: Readonly<Record<EntryKind, (path: string) => Buffer>> = {
-  file: (path) => readFileSync(path),
+  file: (path) => Buffer.from(readProcFile(path), 'latin1'),
   link: (path) => readlinkSync(path, 'buffer'),
   directory: (path) => Buffer.from(listFirstNames(path).join(' ')),
   mode: (path) => Buffer.from(String(lstatSync(path).mode)),
@@ -214,7 +267,7 @@ function readEntries(
   return paths.map((path) => {
     const length = result.readInt32LE(offset);
     // As in `attempt`, because the caller would take the process for an exited one.
-    if (length === -ENFILE) throw Object.assign(new Error(`ENFILE: cannot open ${path}`), { code: 'ENFILE' });
+    if (length === -ENFILE) throw readError(length, path);
     offset += LENGTH_BYTES + Math.max(length, 0);
     return length < 0 ? undefined : decode(result.subarray(offset - length, offset));
   });

@@ -11,15 +11,9 @@ import {
   readFdMode,
   readProcLinks,
   readStatText,
-} from './exec-locked-entries';
-import {
-  attempt,
-  OpenProcFile,
-  readMountTable,
-  readProcFile,
   readStatusFile,
-  requireProcTable,
-} from './read-text';
+} from './exec-locked-entries';
+import { attempt, OpenProcFile, readMountTable, readProcFile, requireProcTable } from './read-text';
 
 export { attempt };
 

@@ -135,7 +135,7 @@ export function wasStartedByUser(outerPid: number, uid: number): boolean {
 }
 
 /**
- * Whether root has started the process with `argument` in the first 4096 bytes of its command line. Recognizes a
+ * Whether root has started the process with `argument` in the first 64 KiB of its command line. Recognizes a
  * helper of an earlier agent, and does not wait for a process that holds its mmap lock.
  */
 export function isRootHelperWith(outerPid: number, argument: string): boolean {

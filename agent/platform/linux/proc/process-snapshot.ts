@@ -1,9 +1,8 @@
 // Reads the /proc files that describe the credentials and limits of a process. For remote exec, the agent
 // uses this snapshot to start a program on another node with the same settings as the requesting process.
 import { readFileSync } from 'node:fs';
-import { readLockedFile } from './exec-locked-entries';
+import { readLockedFile, readStatusFile } from './exec-locked-entries';
 import { attempt, readProcLink } from './proc';
-import { readStatusFile } from './read-text';
 
 /** The raw texts of files in /proc/PID. `cwd` is the unmodified link target, and can end in " (deleted)". */
 export interface ProcessSnapshot {

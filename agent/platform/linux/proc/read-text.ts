@@ -4,12 +4,12 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../../proto/errors';
 import { mainThreadLimit, TooLargeForMainThread } from '../../daemon/worker-jobs';
-import { findSubstituteStatus, MAX_USUAL_STATUS_BYTES, substituteLongStatus } from './long-statuses';
 
 /** `names` decodes UTF-8 and escapes all other bytes, as in byte-text.ts. */
 type Encoding = 'latin1' | 'utf8' | 'names';
 
-const BUFFER_BYTES = 65_536;
+/** The most that `readProcFile` returns. */
+export const BUFFER_BYTES = 65_536;
 const sharedBuffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
 
 /**
@@ -54,24 +54,6 @@ export function readProcFile(path: string, encoding: Encoding = 'latin1'): strin
   } finally {
     closeSync(file);
   }
-}
-
-/**
- * Reads the status file in a process's or thread's directory. Throws if the file cannot be opened or read.
- *
- * Never read a status file in another way. The first line has the name that the process chose, in which the
- * kernel escapes only newlines. JavaScript's `^` also matches after a carriage return, so the name could forge
- * a field such as `Groups`. A user can also make the file expensive to read (long-statuses.ts).
- */
-export function readStatusFile(directory: string): string {
-  const substitute = findSubstituteStatus(directory);
-  if (substitute !== undefined) return substitute;
-  const path = `${directory}/status`;
-  const text = readProcFile(path);
-  const shortened = text.length > MAX_USUAL_STATUS_BYTES ? substituteLongStatus(directory) : undefined;
-  if (shortened !== undefined) return shortened;
-  // A long list of groups would push the capabilities and the seccomp mode out of the buffer.
-  return (text.length < BUFFER_BYTES ? text : readLongProcFile(path)).replaceAll('\r', '?');
 }
 
 /**
@@ -194,16 +176,4 @@ function readCurrentMountTable(path: string): MountTable {
     text: bytes.toString('utf8', 0, bytes.lastIndexOf('\n', MAX_MOUNT_TABLE_BYTES) + 1),
     tooLarge: refusal('kernel-table-too-large', { path, mib: MAX_MOUNT_TABLE_BYTES >> 20 }),
   };
-}
-
-/**
- * Returns whether the root directory is a detached mount, which the link in /proc shows as `/`. Check the mount
- * namespace first, because a user can make the table of another namespace slow to read.
- */
-export function hasDetachedRoot(pid: number): boolean {
-  const fd = attempt(() => openSync(`/proc/${pid}/mountinfo`, 'r'));
-  if (fd === undefined) return false;
-  const isEmpty = attempt(() => readSync(fd, Buffer.alloc(1))) === 0; // the kernel formats only the first mount
-  closeSync(fd);
-  return isEmpty;
 }

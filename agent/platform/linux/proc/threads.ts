@@ -2,9 +2,9 @@
 // functions that read one thread return undefined if the thread has exited.
 import { setTimeout as pause } from 'node:timers/promises';
 import { TimeSlice } from '../../daemon/time-slice';
-import { readLockedFile } from './exec-locked-entries';
+import { readLockedFile, readStatusFile } from './exec-locked-entries';
 import { attempt, listTasks, type ProcStat } from './proc';
-import { readProcFile, readStatusFile } from './read-text';
+import { readProcFile } from './read-text';
 
 /**
  * The kernel's scheduler statistics for a thread: nanoseconds spent running and waiting for a CPU, and the

@@ -1,9 +1,9 @@
 // Reads the local /proc files that appear in krg's cluster-wide /proc (docs/design/pids-and-proc.md). The
 // files are allowlisted, because a future kernel may add a file that blocks or has side effects when read.
 import { lstatSync, readFileSync } from 'node:fs';
-import { readLockedFile, readProcLinks, readStatText } from './exec-locked-entries';
+import { readLockedFile, readProcLinks, readStatText, readStatusFile } from './exec-locked-entries';
 import { attempt, listTasks, readStat } from './proc';
-import { readProcFile, readLongProcFile, readStatusFile } from './read-text';
+import { readProcFile, readLongProcFile } from './read-text';
 
 /**
  * The per-process and per-thread files, in addition to stat, status and cmdline. The order matters, because
