@@ -354,6 +354,30 @@ test('withholds the extended attributes and locks of a private file', async () =
   expect(await errnoOf(FUSE.setlk, 'opt/private', Buffer.alloc(48))).toBe(EACCES);
 });
 
+test.each(['anna/job', 'anna/job/keys'])(
+  'starts no server that would miss a hidden path, after the node has made %s unsearchable',
+  async (directory) => {
+    createOwned('anna/job/keys/secret', 0o644, 'hers\n');
+    expect(await setAttributes(directory, SET_MODE, 0)).toBe(0);
+    await stopServer();
+    await expect(startServer()).rejects.toThrow(`the owner may not search ${pathOf(directory)}.`);
+    fs.chownSync(pathOf(directory), 0, 0); // the node cannot restore the mode of another user's directory
+    await startServer();
+  },
+);
+
+test('hides the first missing ancestor of a hidden path', async () => {
+  await stopServer();
+  fs.rmdirSync(pathOf('anna/job/keys'));
+  await startServer();
+  await server.exportPaths(exportOf('WRITABLE', 'anna/job'));
+  expect(await errnoOf(FUSE.mkdir, 'anna/job', encodeUint32s(0o755, 0), names('keys'))).not.toBe(0);
+  createOwned('anna/job/keys', 0o755);
+  createOwned('anna/job/keys/secret', 0o644, 'hers\n');
+  expect(await rename('anna/job', 'keys', 'anna/job', 'loot')).not.toBe(0);
+  expect([await open('anna/job/keys/secret', READ), await create('anna/job', 'new')]).toEqual([EACCES, 0]);
+});
+
 test('renames no ancestor of a hidden path, which a checkpoint or a later server would then miss', async () => {
   expect(await rename('anna/job', 'keys', 'anna/job', 'harmless')).toBe(EBUSY);
   expect(await rename('anna/job', 'result', 'anna/job/keys', 'result')).toBe(0);

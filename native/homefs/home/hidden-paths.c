@@ -50,7 +50,7 @@ bool resolve_hidden_path(const char *path, char resolved[PATH_MAX]) {
     if (realpath(path, resolved) != NULL) return true;
     snprintf(directory, sizeof directory, "%.*s/", (int)(slash - path), path);
     if (realpath(directory, resolved) == NULL) return false;
-    size_t length = strlen(resolved);
+    size_t length = strcmp(resolved, "/") == 0 ? 0 : strlen(resolved);
     return (size_t)snprintf(resolved + length, PATH_MAX - length, "%s", slash) < PATH_MAX - length;
 }
 
@@ -60,15 +60,15 @@ static const struct hidden_entry *find_locked(uint64_t dev, uint64_t ino, const 
     return NULL;
 }
 
-static void add_hidden_entry(const char *path, uint64_t mask_dev) {
+static bool add_hidden_entry(const char *path, uint64_t mask_dev) {
     char resolved[PATH_MAX];
     struct stat directory;
-    if (!resolve_hidden_path(path, resolved)) return;
+    if (!resolve_hidden_path(path, resolved)) return false;
     char *name = strrchr(resolved, '/') + 1;
     struct hidden_entry entry = {.mask_dev = mask_dev};
-    if (snprintf(entry.name, sizeof entry.name, "%s", name) > NAME_MAX) return;
+    if (snprintf(entry.name, sizeof entry.name, "%s", name) > NAME_MAX) return false;
     *name = '\0';
-    if (stat(resolved, &directory) != 0) return;
+    if (stat(resolved, &directory) != 0) return false;
     entry.dev = directory.st_dev;
     entry.ino = directory.st_ino;
     pthread_mutex_lock(&state_lock);
@@ -77,11 +77,12 @@ static void add_hidden_entry(const char *path, uint64_t mask_dev) {
         hidden->count++; /* last, so that a crash never exposes a half-written entry */
     }
     pthread_mutex_unlock(&state_lock);
+    return true;
 }
 
-void add_hidden_path(const char *path, uint64_t mask_dev) {
+bool add_hidden_path(const char *path, uint64_t mask_dev) {
     paths[path_count++] = path;
-    add_hidden_entry(path, mask_dev);
+    return add_hidden_entry(path, mask_dev);
 }
 
 void resolve_all_hidden_paths(void) {

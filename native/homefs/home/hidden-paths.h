@@ -20,9 +20,10 @@ bool resolve_hidden_path(const char *path, char resolved[PATH_MAX]);
 
 /*
  * Hides `path` from now on. The string is not copied and must stay valid. `mask_dev` is the st_dev of the
- * empty mount that covers the path and may be served, or 0 if there is no such mount.
+ * empty mount that covers the path and may be served, or 0 if there is no such mount. Returns false if the
+ * parent directory cannot be resolved now; later requests then try again.
  */
-void add_hidden_path(const char *path, uint64_t mask_dev);
+bool add_hidden_path(const char *path, uint64_t mask_dev);
 
 /*
  * Whether `name` in the directory (`dev`, `ino`) must be hidden. `found_dev` is the st_dev of the file found

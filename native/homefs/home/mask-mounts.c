@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <libgen.h>
 #include <limits.h>
 #include <sched.h>
 #include <stdio.h>
@@ -45,20 +46,22 @@ static int make_mask_source(void) {
     return file >= 0 && restrict_mount(mount, MOUNT_ATTR_RDONLY, false) ? mount : -1;
 }
 
-/*
- * Covers `path` and stores the status of the mask in `mask_stat`. A missing or inaccessible path needs no
- * mask and counts as success.
- */
-static bool mask_path(int mask_source, const char *path, struct stat *mask_stat) {
+/* Covers `mount_point`, the result of opening `path`, and stores the status of the mask in `mask_stat`. */
+static bool cover(int mask_source, int mount_point, const char *path, struct stat *mask_stat) {
     struct stat file;
-    int mount_point = open_mount_point(AT_FDCWD, path);
-    if (mount_point < 0 && (errno == ENOENT || errno == ENOTDIR || errno == EACCES)) return true;
     if (mount_point < 0 || fstat(mount_point, &file) != 0) return fail("cannot hide %s: %m", path);
     int mount = S_ISDIR(file.st_mode) ? make_empty_mount() : clone_mount(mask_source, "file", false);
     if (strcmp(path, "/dev") == 0) mkdirat(mount, "shm", 0755);
     return (mount >= 0 && fstat(mount, mask_stat) == 0 && restrict_mount(mount, MOUNT_ATTR_RDONLY, false) &&
             attach_mount(mount, mount_point)) ||
            fail("cannot hide %s: %m", path);
+}
+
+/* Opens and covers `path`. A missing or inaccessible path needs no mask and counts as success. */
+static bool mask_path(int mask_source, const char *path, struct stat *mask_stat) {
+    const int mount_point = open_mount_point(AT_FDCWD, path);
+    if (mount_point < 0 && (errno == ENOENT || errno == ENOTDIR || errno == EACCES)) return true;
+    return cover(mask_source, mount_point, path, mask_stat);
 }
 
 /*
@@ -83,15 +86,45 @@ static bool pin_ancestors(char *path) {
  * (hidden-paths.h). The mask disappears when a local process removes or replaces the covered file, and the
  * replacement is just as secret.
  */
-static bool hide_path(int mask_source, const char *path, bool is_restricted) {
+static bool hide_path(int mask_source, const char *path) {
     struct stat mask_stat = {0};
     char found[PATH_MAX];
-    if (path[0] != '/') return fail("cannot hide %s: not an absolute path", path);
-    if (resolve_hidden_path(path, found) &&
-        !(mask_path(mask_source, found, &mask_stat) && (!is_restricted || pin_ancestors(found))))
-        return false;
+    if (resolve_hidden_path(path, found) && !mask_path(mask_source, found, &mask_stat)) return false;
     add_hidden_path(path, mask_stat.st_dev);
     return true;
+}
+
+static bool has_foreign_parent(const char *path, uid_t uid) {
+    struct stat parent;
+    return stat(dirname(strdupa(path)), &parent) == 0 && parent.st_uid != uid;
+}
+
+/*
+ * Hides a path from an untrusted node. Through an earlier or concurrent server, the node may control the
+ * path's ancestors, so a path that does not resolve now may lead to a secret later:
+ * - If an ancestor is missing, that ancestor is hidden instead. The node could otherwise create the ancestor,
+ * and rename it once the user has stored a secret there.
+ * - If one of the user's directories is not searchable, the server does not start. The node could restore the
+ * mode.
+ */
+static bool hide_restricted_path(int mask_source, const char *path, uid_t uid) {
+    struct stat mask_stat = {0};
+    char found[PATH_MAX], *prefix = strdup(path); /* never freed; see add_hidden_path() */
+    if (prefix == NULL) return fail("out of memory");
+    while (!resolve_hidden_path(prefix, found)) {
+        *strrchr(prefix, '/') = '\0';
+        if (*prefix == '\0') return fail("cannot hide %s: %m", path);
+    }
+    const int mount_point = open_mount_point(AT_FDCWD, found);
+    if (mount_point < 0 && errno == EACCES) {
+        if (!has_foreign_parent(found, uid))
+            return fail("cannot hide %s: the owner may not search %s. Run chmod u+x on that directory", path,
+                        dirname(found));
+    } else if ((mount_point >= 0 || errno != ENOENT) && !cover(mask_source, mount_point, found, &mask_stat)) {
+        return false;
+    }
+    return pin_ancestors(found) &&
+           (add_hidden_path(prefix, mask_stat.st_dev) || fail("cannot hide %s: %m", path));
 }
 
 void unescape_mount_path(char *text) {
@@ -184,7 +217,11 @@ static bool hide_all(int mask_source, char *const *paths, size_t count, const st
     setfsgid(user->gid);
     setfsuid(user->uid);
     init_hidden_paths();
-    for (size_t i = 0; ok && i < count; i++) ok = hide_path(mask_source, paths[i], is_restricted);
+    for (size_t i = 0; ok && i < count; i++) {
+        if (paths[i][0] != '/') ok = fail("cannot hide %s: not an absolute path", paths[i]);
+        else if (is_restricted) ok = hide_restricted_path(mask_source, paths[i], user->uid);
+        else ok = hide_path(mask_source, paths[i]);
+    }
     setfsuid(0);
     setfsgid(0);
     return ok;
