@@ -2,6 +2,11 @@
 // image edits counts fields, and the agent reads some fields of a process once for each of its threads.
 import { bytesIn, fieldsOf, imageOf, numberIn } from '../../agent/platform/criu/image-format';
 import { withShimSession } from '../../agent/platform/criu/image-sessions';
+import {
+  GUARANTEED_WORK_PER_TURN,
+  ImageWorkBudget,
+  MAX_WORK_PER_TURN,
+} from '../../agent/platform/criu/image-work';
 
 const SECOND_FIELD = Buffer.of(2 << 3, 7);
 
@@ -35,4 +40,15 @@ test("does not read the root's entry again for each process", () => {
     ...Array.from({ length: 8000 }, () => ({ message: raw, raw })),
   ]);
   expect(withShimSession(image, 5)).toBe(image);
+});
+
+test('grants repeated expensive edits only the guaranteed work, until the budget has recovered', () => {
+  const budget = new ImageWorkBudget();
+  const exhaustTurn = (nowMs: number): number => {
+    const work = budget.startTurn(nowMs);
+    budget.endTurn(work);
+    return work;
+  };
+  const [first, , , fourth, later] = [0, 0, 0, 0, 60_000].map(exhaustTurn);
+  expect([first, fourth, later]).toEqual([MAX_WORK_PER_TURN, GUARANTEED_WORK_PER_TURN, MAX_WORK_PER_TURN]);
 });
