@@ -378,6 +378,36 @@ test('hides the first missing ancestor of a hidden path', async () => {
   expect([await open('anna/job/keys/secret', READ), await create('anna/job', 'new')]).toEqual([EACCES, 0]);
 });
 
+test('changes no symbolic link or directory that the lookup of a hidden path crosses', async () => {
+  await stopServer();
+  fs.renameSync(pathOf('anna/job/keys'), pathOf('anna/job/vault'));
+  for (const name of ['links', 'detour']) createOwned(`anna/job/${name}`, 0o755);
+  createOwned('anna/job/vault/real', 0o644, 'hers\n');
+  fs.symlinkSync(pathOf('anna/job/links/second'), pathOf('anna/job/keys'));
+  fs.symlinkSync('../detour/.././vault/', pathOf('anna/job/links/second'));
+  fs.symlinkSync('real', pathOf('anna/job/vault/secret'));
+  await startServer();
+  await server.exportPaths(exportOf('WRITABLE', 'anna/job'));
+  for (const link of ['anna/job/keys', 'anna/job/links/second', 'anna/job/vault/secret']) {
+    const [directory, name] = [dirname(link), basename(link)];
+    expect(await errnoOf(FUSE.readlink, link)).toBe(0);
+    expect(await errnoOf(FUSE.unlink, directory, names(name))).toBe(EACCES);
+    expect(await rename(directory, name, directory, 'harmless')).toBe(EACCES);
+    expect(await rename('anna/job', 'result', directory, name)).toBe(EACCES);
+  }
+  expect(await rename('anna/job', 'detour', 'anna/job', 'harmless')).toBe(EBUSY);
+  expect(await open('anna/job/vault/real', READ)).toBe(EACCES);
+});
+
+test('hides the missing target of a symbolic link on a hidden path', async () => {
+  await stopServer();
+  fs.rmdirSync(pathOf('anna/job/keys'));
+  fs.symlinkSync('vault', pathOf('anna/job/keys'));
+  await startServer();
+  await server.exportPaths(exportOf('WRITABLE', 'anna/job'));
+  expect(await errnoOf(FUSE.mkdir, 'anna/job', encodeUint32s(0o755, 0), names('vault'))).toBe(EACCES);
+});
+
 test('renames no ancestor of a hidden path, which a checkpoint or a later server would then miss', async () => {
   expect(await rename('anna/job', 'keys', 'anna/job', 'harmless')).toBe(EBUSY);
   expect(await rename('anna/job', 'result', 'anna/job/keys', 'result')).toBe(0);

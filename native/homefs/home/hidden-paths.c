@@ -10,6 +10,7 @@
 #include "lib/clock.h"
 #include "lib/supervisor.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -29,14 +30,14 @@ static const long long RESOLVE_INTERVAL_US = 1000000;
 struct hidden_table {
     size_t count;
     struct hidden_entry {
-        uint64_t dev, ino; /* of the parent directory */
-        uint64_t mask_dev;
+        uint64_t dev, ino;   /* of the parent directory */
+        uint64_t served_dev; /* see protect_entry() */
         char name[NAME_MAX + 1];
     } entries[MAX_HIDDEN_ENTRIES];
 };
 
-static struct hidden_table *hidden; /* shared memory; outlives a killed worker process */
-static const char *paths[MAX_HIDDEN];
+static struct hidden_table *hidden;       /* shared memory; outlives a killed worker process */
+static const char *paths[2 * MAX_HIDDEN]; /* a restricted server also adds each resolved path */
 static size_t path_count;
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -60,24 +61,29 @@ static const struct hidden_entry *find_locked(uint64_t dev, uint64_t ino, const 
     return NULL;
 }
 
-static bool add_hidden_entry(const char *path, uint64_t mask_dev) {
-    char resolved[PATH_MAX];
+bool protect_entry(const char *path, uint64_t served_dev) {
+    const char *name = strrchr(path, '/') + 1;
+    struct hidden_entry entry = {.served_dev = served_dev};
     struct stat directory;
-    if (!resolve_hidden_path(path, resolved)) return false;
-    char *name = strrchr(resolved, '/') + 1;
-    struct hidden_entry entry = {.mask_dev = mask_dev};
     if (snprintf(entry.name, sizeof entry.name, "%s", name) > NAME_MAX) return false;
-    *name = '\0';
-    if (stat(resolved, &directory) != 0) return false;
+    if (stat(strndupa(path, (size_t)(name - path)), &directory) != 0) return false;
     entry.dev = directory.st_dev;
     entry.ino = directory.st_ino;
     pthread_mutex_lock(&state_lock);
-    if (hidden->count < MAX_HIDDEN_ENTRIES && find_locked(entry.dev, entry.ino, entry.name) == NULL) {
+    const bool is_known = find_locked(entry.dev, entry.ino, entry.name) != NULL;
+    const bool has_space = hidden->count < MAX_HIDDEN_ENTRIES;
+    if (!is_known && has_space) {
         hidden->entries[hidden->count] = entry;
         hidden->count++; /* last, so that a crash never exposes a half-written entry */
     }
     pthread_mutex_unlock(&state_lock);
-    return true;
+    if (!is_known && !has_space) errno = ENOSPC;
+    return is_known || has_space;
+}
+
+static bool add_hidden_entry(const char *path, uint64_t mask_dev) {
+    char resolved[PATH_MAX];
+    return resolve_hidden_path(path, resolved) && protect_entry(resolved, mask_dev);
 }
 
 bool add_hidden_path(const char *path, uint64_t mask_dev) {
@@ -109,7 +115,7 @@ bool is_hidden(uint64_t dev, uint64_t ino, const char *name, uint64_t found_dev)
     pthread_mutex_lock(&state_lock);
     const struct hidden_entry *entry = find_locked(dev, ino, name);
     /* If the table is full, hide every matching name, so that overflowing the table gains nothing. */
-    bool hides = entry != NULL ? entry->mask_dev != found_dev
+    bool hides = entry != NULL ? entry->served_dev != found_dev
                                : basename_matches && hidden->count == MAX_HIDDEN_ENTRIES;
     pthread_mutex_unlock(&state_lock);
     return hides;

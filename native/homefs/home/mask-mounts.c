@@ -20,6 +20,7 @@
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/mount.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -65,20 +66,16 @@ static bool mask_path(int mask_source, const char *path, struct stat *mask_stat)
 }
 
 /*
- * Makes the kernel refuse to rename the ancestors of `path`. Checkpoints and later servers recognize a hidden
- * file by its path, which such a rename would change. The kernel renames no directory that is a mount point
- * anywhere in the caller's namespace. The ancestors are therefore stacked on PIN_PATH, where each is the
- * mount point of the next, and the caller covers the last one.
+ * Makes the kernel refuse to rename a directory on a hidden path. Checkpoints and later servers recognize a
+ * hidden file by its path, which such a rename would change. The kernel renames no directory that is a mount
+ * point anywhere in the caller's namespace. The directories are therefore stacked on PIN_PATH, where each is
+ * the mount point of the next, and the caller covers the last one.
  */
-static bool pin_ancestors(char *path) {
-    for (char *slash; (slash = strrchr(path, '/')) > path;) {
-        *slash = '\0';
-        int directory = open_mount_point(AT_FDCWD, path);
-        int pin = directory < 0 ? -1 : clone_mount(directory, "", false);
-        if (pin < 0 || close(directory) != 0 || !attach_mount(pin, open_mount_point(AT_FDCWD, PIN_PATH)))
-            return fail("cannot protect the hidden files in %s: %m", path);
-    }
-    return true;
+static bool pin_directory(const char *path) {
+    const int directory = open_mount_point(AT_FDCWD, path);
+    const int pin = directory < 0 ? -1 : clone_mount(directory, "", false);
+    return (pin >= 0 && close(directory) == 0 && attach_mount(pin, open_mount_point(AT_FDCWD, PIN_PATH))) ||
+           fail("cannot protect the hidden files in %s: %m", path);
 }
 
 /*
@@ -99,32 +96,84 @@ static bool has_foreign_parent(const char *path, uid_t uid) {
     return stat(dirname(strdupa(path)), &parent) == 0 && parent.st_uid != uid;
 }
 
-/*
- * Hides a path from an untrusted node. Through an earlier or concurrent server, the node may control the
- * path's ancestors, so a path that does not resolve now may lead to a secret later:
- * - If an ancestor is missing, that ancestor is hidden instead. The node could otherwise create the ancestor,
- * and rename it once the user has stored a secret there.
- * - If one of the user's directories is not searchable, the server does not start. The node could restore the
- * mode.
- */
-static bool hide_restricted_path(int mask_source, const char *path, uid_t uid) {
-    struct stat mask_stat = {0};
-    char found[PATH_MAX], *prefix = strdup(path); /* never freed; see add_hidden_path() */
-    if (prefix == NULL) return fail("out of memory");
-    while (!resolve_hidden_path(prefix, found)) {
-        *strrchr(prefix, '/') = '\0';
-        if (*prefix == '\0') return fail("cannot hide %s: %m", path);
+/* The state of a lookup that proceeds one component at a time. */
+struct path_walk {
+    char resolved[PATH_MAX];  /* has no symbolic links; empty for the root directory */
+    char remaining[PATH_MAX]; /* relative to `resolved` */
+};
+
+/* Moves the next component from `remaining` to `resolved`. Returns false if the path becomes too long. */
+static bool advance(struct path_walk *walk) {
+    const char *name = walk->remaining + strspn(walk->remaining, "/");
+    const size_t length = strcspn(name, "/"), used = strlen(walk->resolved);
+    if (used + length + 2 > PATH_MAX) return false;
+    if (length == 2 && memcmp(name, "..", 2) == 0) {
+        if (used > 0) *strrchr(walk->resolved, '/') = '\0';
+    } else if (length > 1 || (length == 1 && *name != '.')) {
+        snprintf(walk->resolved + used, PATH_MAX - used, "/%.*s", (int)length, name);
     }
-    const int mount_point = open_mount_point(AT_FDCWD, found);
+    const char *rest = name + length + strspn(name + length, "/");
+    memmove(walk->remaining, rest, strlen(rest) + 1);
+    return true;
+}
+
+/* Replaces the symbolic link at the end of `resolved` by the link's target. */
+static bool follow_link(struct path_walk *walk) {
+    char target[PATH_MAX];
+    const ssize_t length = readlink(walk->resolved, target, sizeof target);
+    if (length <= 0 || (size_t)length + strlen(walk->remaining) + 2 > PATH_MAX) return false;
+    target[length] = '/';
+    strcpy(target + length + 1, walk->remaining);
+    strcpy(walk->remaining, target);
+    *(target[0] == '/' ? walk->resolved : strrchr(walk->resolved, '/')) = '\0';
+    return true;
+}
+
+/* Hides the entry at which a walk has ended. `path` has no symbolic links, and need not exist. */
+static bool hide_last_entry(int mask_source, const char *path, uid_t uid) {
+    struct stat mask_stat = {0};
+    const int mount_point = open_mount_point(AT_FDCWD, path);
     if (mount_point < 0 && errno == EACCES) {
-        if (!has_foreign_parent(found, uid))
+        if (!has_foreign_parent(path, uid))
             return fail("cannot hide %s: the owner may not search %s. Run chmod u+x on that directory", path,
-                        dirname(found));
-    } else if ((mount_point >= 0 || errno != ENOENT) && !cover(mask_source, mount_point, found, &mask_stat)) {
+                        dirname(strdupa(path)));
+    } else if ((mount_point >= 0 || errno != ENOENT) && !cover(mask_source, mount_point, path, &mask_stat)) {
         return false;
     }
-    return pin_ancestors(found) &&
-           (add_hidden_path(prefix, mask_stat.st_dev) || fail("cannot hide %s: %m", path));
+    const char *copy = strdup(path); /* never freed; see add_hidden_path() */
+    return (copy != NULL && add_hidden_path(copy, mask_stat.st_dev)) || fail("cannot hide %s: %m", path);
+}
+
+/*
+ * Hides a path from an untrusted node. The node may control the directories and links on the path, and must
+ * not be able to make a later server miss the secret:
+ * - No directory that the lookup crosses can be renamed, and no symbolic link can be removed or replaced.
+ * - If an ancestor is missing, that ancestor is hidden instead. The node could otherwise create the ancestor,
+ *   and rename it once the user has stored a secret there.
+ * - If one of the user's directories is not searchable, the server does not start. The node could restore
+ *   the mode.
+ */
+static bool hide_restricted_path(int mask_source, const char *path, uid_t uid) {
+    struct path_walk walk = {0};
+    struct stat entry;
+    bool fits = snprintf(walk.remaining, PATH_MAX, "%s", path) < PATH_MAX;
+    for (int links = 0; fits && walk.remaining[0] != '\0' && (fits = advance(&walk));) {
+        if (walk.resolved[0] == '\0') continue;
+        if (lstat(walk.resolved, &entry) != 0) break;
+        if (S_ISLNK(entry.st_mode)) {
+            if (++links > MAXSYMLINKS) return fail("cannot hide %s: too many levels of symbolic links", path);
+            if (!protect_entry(walk.resolved, entry.st_dev)) return fail("cannot hide %s: %m", path);
+            fits = follow_link(&walk);
+        } else if (!S_ISDIR(entry.st_mode) || walk.remaining[0] == '\0') {
+            break;
+        } else if (!pin_directory(walk.resolved)) {
+            return false;
+        }
+    }
+    if (!fits) return fail("cannot hide %s: the path is too long", path);
+    if (!hide_last_entry(mask_source, walk.resolved[0] == '\0' ? "/" : walk.resolved, uid)) return false;
+    add_hidden_path(path, 0); /* notices if the user redirects a link later */
+    return true;
 }
 
 void unescape_mount_path(char *text) {
