@@ -235,8 +235,12 @@ export class FileServers {
       const isRetired =
         hasLostNetwork || record.isFenced === true || this.servers.has(formatServerKey(record));
       const name = isRetired ? `${formatServerKey(record)} ${record.number}` : formatServerKey(record);
-      if (link === undefined) void this.removeExited(record);
-      else this.register(name, Promise.resolve(this.trackRunning(record, link, network)));
+      if (link !== undefined) {
+        this.register(name, Promise.resolve(this.trackRunning(record, link, network)));
+        continue;
+      }
+      if (network !== undefined) stopEndpoint(network);
+      void this.removeExited(record);
     }
   }
 
@@ -483,6 +487,9 @@ export class FileServers {
       }
       if (performance.now() - startMs < STARTUP_GRACE_MS) return onAbandoned();
       this.startNetwork(server).then(({ link }) => {
+        if (this.isClosing) return link.close(); // the next agent adopts the proxy
+        // The server may have ended during the start, and nothing else would stop the new proxy.
+        if (server.link.closed || server.isAbandoned) return stopEndpoint(link, true);
         server.network = link;
         this.watchNetwork(server, onAbandoned);
       }, onAbandoned);
@@ -724,12 +731,15 @@ export class FileServers {
       if (this.numberOf(pid) === server.number) this.onUndoLogFull(pid);
     });
     if (server.exportedPaths === undefined) this.deadlockProbes.add(link, Number.parseInt(server.user));
-    link.on('close', () => {
+    const handleExit = (): void => {
       running.barrier.close();
-      if (!this.isClosing) enforceExit(running);
-      if (running.network !== undefined && !this.isClosing)
-        stopEndpoint(running.network, running.isAbandoned);
-    });
+      if (this.isClosing) return;
+      enforceExit(running);
+      if (running.network !== undefined) stopEndpoint(running.network, running.isAbandoned);
+    };
+    if (link.closed)
+      handleExit(); // the server has exited while its network proxy was starting
+    else link.on('close', handleExit);
     return running;
   }
 
