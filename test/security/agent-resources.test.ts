@@ -111,6 +111,11 @@ test("bounds the memory size that an untrusted node reports by the tree's limit"
   expect([{ memoryBytes: 1000 }, { pids: 5 }, null].map(sanitizedSize)).toEqual([1000, 2 ** 50, 2 ** 50]);
 });
 
+test('prefetches no file that an untrusted node names', () => {
+  const reported = { processes: [], residentRanges: [{ path: '/dev/pts/0', offset: 0, bytes: 4096 }] };
+  expect(sanitizeDescription(reported as never, {} as never).residentRanges).toEqual([]);
+});
+
 test("refuses a tainted tree whose user's tainted trees have left too many groups of orphans", () => {
   const tainted = { pid: 65_601, generation: 1, user: { uid: 1000 }, sandbox: { isConfined: true } };
   const arriveAmong = (others: object) => (): void =>

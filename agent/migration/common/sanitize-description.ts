@@ -55,6 +55,7 @@ export function sanitizeDescription(
     groupLeader: null,
     sandbox: null,
     homefsObstacle: '',
+    residentRanges: [], // the target would prefetch these paths outside the tree's Landlock domain
   };
 }
 
