@@ -25,6 +25,7 @@ import type { RemoteTree } from '../trees/remote-tree';
 import { taintAfterPlacement, usesHomeFilesDirectly, withHomeSettings } from '../trees/taint';
 import type { AgentContext } from '../../context';
 import type { MigrationResult } from '../trees/migration-metrics';
+import { awaitClosedWriters } from '../sandbox/closed-writers';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
@@ -328,6 +329,7 @@ export class TreeMigration {
       await this.endSource();
       // A deputy listens only after closing the program's files.
       if (this.previousRecord === undefined) await this.agent.remoteTrees.connectLateDeputies(this.pid);
+      await this.awaitFormerServer();
       await this.passTargetBarrier();
     };
     return {
@@ -338,6 +340,14 @@ export class TreeMigration {
         this.stepTimer.end('release', this.source.node);
       },
     };
+  }
+
+  // On homefs, `execve` itself waits briefly for a file's last writer.
+  private async awaitFormerServer(): Promise<void> {
+    const { fileServers, peers } = this.agent;
+    if (!usesHomeFilesDirectly(peers, this.target.id, this.record)) return;
+    const server = await fileServers.findServer(({ number }) => number === this.previousRecord?.fileServer);
+    if (server !== undefined) await awaitClosedWriters(server.link, this.pid);
   }
 
   private async endSource(): Promise<void> {

@@ -260,6 +260,15 @@ void close_stale_handles(uint32_t tree_pid, const struct stat *file) {
     pthread_mutex_unlock(&state_lock);
 }
 
+uint32_t count_writing_handles(uint32_t tree_pid) {
+    uint32_t count = 0;
+    pthread_mutex_lock(&state_lock);
+    for (const struct handle *at = handles; at <= handles + highest; at++)
+        count += at->generation % 2 == 1 && at->mapper.tree_pid == tree_pid; /* NO_TREE if opened read-only */
+    pthread_mutex_unlock(&state_lock);
+    return count;
+}
+
 size_t list_handle_descriptors(int *into, size_t count) {
     for (uint32_t i = 1; i < MAX_HANDLES; i++) {
         if (handles[i].generation % 2 == 0 || handles[i].closing) continue;

@@ -43,6 +43,9 @@ void close_all_handles(void (*after_mappable_close)(uint64_t node));
 /* Closes the handles of `file` that the lost tree `tree_pid` has left open in a server that is not fenced. */
 void close_stale_handles(uint32_t tree_pid, const struct stat *file);
 
+/* Returns the number of open handles with which the tree `tree_pid` may write. */
+uint32_t count_writing_handles(uint32_t tree_pid);
+
 /* Allows writes to all programs again, after the sandbox has been fenced. */
 void drop_all_holds(void);
 

@@ -85,6 +85,13 @@ static void handle_tree_fence(const struct frame *frame) {
     free_control(request);
 }
 
+static void report_tree_writers(const struct frame *frame) {
+    TreeWriters *request = UNPACK_OR_EXIT(tree_writers, frame);
+    reply_to_agent(FRAME_TREE_WRITERS, CONTROL(tree_writers, .pid = request->pid, .has_count = true,
+                                               .count = count_writing_handles(request->pid)));
+    free_control(request);
+}
+
 static void handle_agent_frame(void *context, const struct frame *frame) {
     static unsigned char locks[FRAME_MAX_BYTES / 2];
     (void)context;
@@ -112,6 +119,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
         reply_to_agent(FRAME_FENCE, NULL);
     }
     if (frame->type == FRAME_FENCE_TREE) handle_tree_fence(frame);
+    if (frame->type == FRAME_TREE_WRITERS) report_tree_writers(frame);
     if (frame->type == FRAME_ROLLBACK) roll_back_changes(frame);
     if (frame->type == FRAME_MIGRATION_BEGIN || frame->type == FRAME_MIGRATION_END)
         handle_migration_frame(frame);

@@ -29,7 +29,7 @@ for hop in itertools.count():
     directory, network = tempfile.mkdtemp(), os.readlink('/proc/self/ns/net')
     path = directory + '/file'
     exec(sys.argv[1])
-    print('ready', hop, os.getpid(), flush=True)
+    print('ready', hop, os.getpid(), directory, flush=True)
     while os.readlink('/proc/self/ns/net') == network: time.sleep(0.001)
     try: held.close(); exec(sys.argv[2]); print('outcome ok')
     except OSError as error: print('outcome', error.strerror)
@@ -38,6 +38,7 @@ const TAKE_FLOCK = "held = open(path, 'w'); fcntl.flock(held, fcntl.LOCK_EX | fc
 const takePosixLock = (type: string): string =>
   `held = open(path, 'w+'); fcntl.lockf(held, fcntl.${type} | fcntl.LOCK_NB)`;
 const WRITE_PROGRAM = "held = open(path, 'wb'); held.write(open('/bin/true', 'rb').read())";
+const RUN_WRITTEN_PROGRAM = 'os.chmod(path, 0o755); subprocess.run(path)';
 
 let lab: Lab;
 
@@ -76,12 +77,7 @@ const RESOURCES = [
     `${WRITE_PROGRAM}; os.chmod(path, 0o755)`,
     'subprocess.run(path)',
   ],
-  [
-    'a written file that becomes executable',
-    'copy',
-    WRITE_PROGRAM,
-    'os.chmod(path, 0o755); subprocess.run(path)',
-  ],
+  ['a written file that becomes executable', 'copy', WRITE_PROGRAM, RUN_WRITTEN_PROGRAM],
 ] as const;
 
 /** Delays the end of the next source copy on a node. `delayed` resolves after the delay. */
@@ -105,7 +101,7 @@ for (const [resource, mode, acquire, check] of RESOURCES)
       check,
     ];
     const run = lab.spawn('n1', command, { cwd: '/' });
-    const pid = (await run.waitForOutput(/ready 0 (\d+)\n/))[1] ?? '';
+    const pid = (await run.waitForOutput(/ready 0 (\d+) /))[1] ?? '';
     const targets = ['n2', 'n3', 'n1', 'n2'];
     for (const [hop, target] of targets.entries()) {
       const { delayed } = await delaySource(targets[hop - 1] ?? 'n1');
@@ -116,10 +112,28 @@ for (const [resource, mode, acquire, check] of RESOURCES)
     expect((await run.result()).stdout.match(/(?<=outcome ).*/g)).toEqual(targets.map(() => 'ok'));
   });
 
+withTun('waits for the file server to close a written file before the program resumes at home', async () => {
+  const python = ['/usr/bin/python3', '-c', CHECK_AFTER_MIGRATIONS, WRITE_PROGRAM, RUN_WRITTEN_PROGRAM];
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), ...python], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/ready 0 (\d+) /))[1]);
+  await migrateTo(lab, pid, 'n2');
+  const directory = (await run.waitForOutput(/ready 1 \d+ (\S+)\n/))[1] ?? '';
+  const delayClose = `echo tracer $$
+    for worker in $(pgrep -x krg-homefs); do ls -l /proc/$worker/fd | grep -q ${directory}/file && server=$worker; done
+    exec strace -f -P ${directory}/file -e trace=close -e inject=close:delay_enter=200ms -p $server 2>&1`;
+  const tracer = lab.spawn('n1', ['sh', '-c', delayClose], { cwd: '/' });
+  const tracerPid = (await tracer.waitForOutput(/tracer (\d+)\n[^]*attached/))[1] ?? '';
+  await migrateTo(lab, pid, 'n1');
+  await Promise.all([run.waitForOutput(/ready 2/), tracer.waitForOutput(/DELAYED/)]);
+  await atHome(`kill ${pid} ${tracerPid}`);
+  await tracer.result();
+  expect((await run.result()).stdout.match(/(?<=outcome ).*/g)).toEqual(['ok', 'ok']);
+});
+
 withTun("releases CRIU's copy of a locked file before the program resumes at home", async () => {
   const python = ['/usr/bin/python3', '-c', CHECK_AFTER_MIGRATIONS, TAKE_FLOCK, TAKE_FLOCK];
   const run = lab.spawn('n1', [...setprivFor(ATTACKER), ...python], { cwd: '/' });
-  const pid = Number((await run.waitForOutput(/ready 0 (\d+)\n/))[1]);
+  const pid = Number((await run.waitForOutput(/ready 0 (\d+) /))[1]);
   await migrateTo(lab, pid, 'n2');
   await run.waitForOutput(/ready 1/);
   const file = `${FAILPOINTS}/home-restored`;
