@@ -160,7 +160,7 @@ export class DrainService {
   }
 
   private async serveDrain(request: DrainRequest__Output, stream: DrainStream): Promise<void> {
-    const { leavingCluster, allGoHome, cordon } = request;
+    const { leavingCluster, allGoHome } = request;
     const { agent } = this.deps;
     const { name } = agent.peers.self;
     if (this.isDrainActive) return endWithRefusal(stream, refusal('drain-in-progress', { node: name }));
@@ -175,7 +175,7 @@ export class DrainService {
       if (allGoHome) await gatherHome(this.deps, nextStep(), abortSignal);
       if (leavingCluster) await bringHomeBeforeRemoval(this.deps, nextStep(), abortSignal);
       if (!allGoHome) await new Drain(this.deps, drainScopeOf(request), nextStep(), abortSignal).run();
-      if ((leavingCluster || allGoHome || cordon) && !abortSignal.aborted) {
+      if (isHeldByCaller(request) && !abortSignal.aborted) {
         stream.write({ done: true });
         await new Promise((resolve) => abortSignal.addEventListener('abort', resolve, { once: true }));
       }
@@ -213,7 +213,11 @@ export class DrainService {
       clearTimeout(timer);
       timer = undefined;
     };
+    // A write after the end would fail the caller's stream, and discard the refusal that is still buffered.
+    let hasFailed = false;
     const fail = (cause: Refusal): void => {
+      hasFailed = true;
+      upstream.cancel();
       const canSkipNode = timer !== undefined && request.allGoHome;
       clearTimer();
       if (!canSkipNode) return endWithRefusal(stream, cause);
@@ -232,7 +236,8 @@ export class DrainService {
       upstream.cancel();
     });
     upstream.on('data', (event: DrainEvent__Output) => {
-      if (event.done) clearTimer();
+      if (hasFailed) return;
+      if (event.done && isHeldByCaller(request)) clearTimer();
       const cause = refusalIn(event);
       if (cause !== undefined) fail(cause);
       else if (!stream.write(isUntrusted === true ? confirmedEvent(event, id, guests) : event))
@@ -240,15 +245,22 @@ export class DrainService {
     });
     stream.on('drain', () => upstream.resume());
     upstream.on('error', (error: ServiceError) => {
+      if (hasFailed) return; // `fail` has cancelled the call
       if (hasTimedOut) fail(refusal('drain-timeout', { node: name, minutes: timeoutMs / 60_000 }));
       else fail(callRefusal(error, peers.route(id), 0));
     });
     upstream.on('end', () => {
+      if (hasFailed) return;
       if (timer !== undefined && request.allGoHome) return fail(refusal('drain-incomplete', { node: name }));
       clearTimer();
       stream.end();
     });
   }
+}
+
+// Whether the node reports `done`, and then stays drained until the caller ends the stream.
+function isHeldByCaller({ leavingCluster, allGoHome, cordon }: DrainRequest__Output): boolean {
+  return leavingCluster || allGoHome || cordon;
 }
 
 // Removes a migration from an untrusted node's event, unless the process is the node's own or a guest. The

@@ -10,7 +10,7 @@ import { isRootlessNode } from '../../format/node-table';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
 export interface DelOptions extends NodeSelection {
-  /** Remove a node even if the node cannot be drained. */
+  /** Remove a node even if the node cannot be drained. An untrusted node is then not drained at all. */
   readonly force?: boolean;
 }
 
@@ -35,17 +35,11 @@ export async function removeNodes(options: DelOptions, terminal: Terminal): Prom
       options.force === true,
     );
     if (!chosen.ok) return reportRefusal(chosen.error, terminal);
-    for (const { id, name, state, admission } of chosen.value) {
-      const removal = await removeNode(
-        agent,
-        {
-          id,
-          name,
-          isOnline: state === 'online' && !isRootlessNode({ admission }),
-          force: options.force === true,
-        },
-        terminal,
-      );
+    const force = options.force === true;
+    for (const { id, name, state, admission, untrusted } of chosen.value) {
+      // A compromised node controls its own drain, and could delay the revocation of its certificate.
+      const needsDrain = state === 'online' && !isRootlessNode({ admission }) && !(force && untrusted);
+      const removal = await removeNode(agent, { id, name, needsDrain, force }, terminal);
       if (!removal.ok) {
         return reportRefusal(removal.error, terminal);
       }
@@ -59,16 +53,16 @@ export async function removeNodes(options: DelOptions, terminal: Terminal): Prom
 interface NodeToRemove {
   readonly id: number;
   readonly name: string;
-  readonly isOnline: boolean;
+  readonly needsDrain: boolean;
   readonly force: boolean;
 }
 
 function removeNode(
   agent: LocalAgent,
-  { id, name, isOnline, force }: NodeToRemove,
+  { id, name, needsDrain, force }: NodeToRemove,
   terminal: Terminal,
 ): Promise<Result<undefined>> {
-  const requests = isOnline ? [{ node: name, leavingCluster: true }] : [];
+  const requests = needsDrain ? [{ node: name, leavingCluster: true }] : [];
   return whileDrained(agent, requests, terminal, async ({ obstacle, isInterrupted }) => {
     if (isInterrupted) return refuse('removal-interrupted', { node: name });
     if (obstacle !== undefined && !force) return refuse('removal-drain-incomplete', { node: name, obstacle });

@@ -60,6 +60,17 @@ test('times out if an untrusted node never finishes draining, but not after it h
   expect(drained).toEqual([{ done: true }]);
 });
 
+test('forwards nothing after a refusal of an untrusted node', () => {
+  const refusal = { kind: 'failed', message: 'no' };
+  expect(drainEvents({}, [{ refusal }, { refusal }, { nodeName: 'n2' }])).toMatchObject([{ refusal }]);
+});
+
+test('times out if an untrusted node keeps a drain open that the caller does not hold', async () => {
+  const received = drainEvents({}, [{ done: true }]);
+  await jest.advanceTimersByTimeAsync(3_600_000);
+  expect(received.at(-1)).toMatchObject({ refusal: refusalLike('drain-timeout', 'n2', '10 min') });
+});
+
 test('continues without the reply of an untrusted node when all processes are brought home', async () => {
   const refusal = { kind: 'busy', message: 'no' };
   const silent = drainEvents({ allGoHome: true }, []);

@@ -147,6 +147,13 @@ test('nodes del keeps a node that cannot be drained, unless --force is given', a
   expect(removed).toEqual([3]);
 });
 
+test('nodes del --force does not wait for the drain of an untrusted node', async () => {
+  nodes = [node(1), { ...node(2), untrusted: true }, { ...node(3), untrusted: true }];
+  expect(await runTool(krgadm, ['nodes', 'del', '-n', '3', '--force'])).toMatchObject({ status: 0 });
+  expect(await runTool(krgadm, ['nodes', 'del', '-n', '2'])).toMatchObject({ status: 0 });
+  expect([drainRequests, removed]).toEqual([[{ node: 'n2', leave: true }], [3, 2]]);
+});
+
 test('nodes del drains nothing when the certificate authority is on another node', async () => {
   isAuthorityRemote = true;
   expect(await runTool(krgadm, ['nodes', 'del', '-a'])).toMatchObject({
