@@ -137,6 +137,19 @@ export function withFilter(name: string, ownerPid: number): string {
   return withChanges(decodeSets(name), ownerPid, { filtered: true });
 }
 
+/**
+ * Returns the one cgroup name for all processes of a restarted tree: that of the root, which comes first in `names`.
+ * The flag for krgrun's seccomp filter stays only if every process has the flag. A process without the filter could
+ * otherwise confine a child with another filter, which the agent would take for krgrun's.
+ */
+export function nameForRestart(names: readonly string[]): string {
+  const [rootName = ''] = names;
+  const record = decodeSets(rootName);
+  if (record?.filtered !== true || names.every((name) => decodeSets(name)?.filtered === true))
+    return rootName;
+  return withChanges(record, record.ownerPid, { filtered: false });
+}
+
 /** Returns the cgroup name with the given fields replaced. `name` is empty for a process without a record. */
 export function withRecordChanges(name: string, pid: number, changes: Partial<CapabilityRecord>): string {
   return withChanges(decodeSets(name), pid, changes);

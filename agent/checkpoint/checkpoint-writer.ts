@@ -16,6 +16,7 @@ import {
   type Owner,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
+import { nameForRestart } from '../../proto/capability-cgroup';
 import { refusal, RefusalError, withContext, refuse } from '../../proto/errors';
 import type { AgentContext } from '../context';
 import type { CapabilityStore } from '../migration/trees/capability-store';
@@ -533,7 +534,9 @@ export class CheckpointWriter {
       clocks: clocksOf(root.outerPid),
       criuVersion: this.agent.criuHealth.status?.version ?? '',
       members: processes.map((treeProcess) => treeProcess.pid),
-      capabilities: this.deps.treeInspector.capabilityNamesFor(tree.record.pid, facts)(root),
+      capabilities: nameForRestart(
+        [root, ...processes].map(this.deps.treeInspector.capabilityNamesFor(tree.record.pid, facts)),
+      ),
       lost: socketsAfterRestart(facts)
         .filter(({ state }) => state === 'lost')
         .map(({ pid, fd }) => ({ pid, fd })),

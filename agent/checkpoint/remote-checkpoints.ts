@@ -16,7 +16,7 @@ import {
   type TreeDescription,
 } from '../../proto';
 import { catchRefusal, refusal, RefusalError } from '../../proto/errors';
-import { containsJob } from '../../proto/capability-cgroup';
+import { containsJob, nameForRestart } from '../../proto/capability-cgroup';
 import { refusalOfResult } from '../cluster/rpc/peer-client';
 import type { CheckpointRecord, FileServerSavepoint, HomeRecord } from '../platform/daemon/record-store';
 import { NO_CLOCKS } from '../platform/linux/proc/clocks';
@@ -388,7 +388,7 @@ async function buildManifest(
   const { isRoot, hardLimits, scheduling } = description;
   const [root] = processes;
   if (root === undefined) throw new Error('the checkpoint contains no process');
-  const { pid, uid, comm, args, capabilities } = root;
+  const { pid, uid, comm, args } = root;
   return {
     format: MANIFEST_FORMAT,
     pid,
@@ -405,7 +405,7 @@ async function buildManifest(
     clocks: clocks ?? NO_CLOCKS,
     criuVersion,
     members: processes.map((treeProcess) => treeProcess.pid),
-    capabilities,
+    capabilities: nameForRestart(processes.map(({ capabilities }) => capabilities)),
     lost: sockets
       .filter(({ state }) => state === 'lost')
       .map((socket) => ({ pid: socket.pid, fd: socket.fd })),

@@ -418,6 +418,18 @@ test('serves a process whose restrictions krg passes on, and a guest', async () 
   expect(await run.result()).toMatchObject({ code: 143 });
 });
 
+test("takes no other filter for krgrun's, after a restart of a tree in which only root's first process had that filter", async () => {
+  const worker = `${AS_USER} ${CONFINE} seccomp krgrun --node n2 echo escaped`;
+  const helper = `until [ -e go ]; do sleep 0.5; done; ${worker} >output 2>&1; mv output result`;
+  const { stdout } = await shell(`cd $(mktemp -d); chmod 777 .
+    setsid sh -c '(${helper}) & exec krgrun --home sleep 600' </dev/null >/dev/null 2>&1 & pid=$!
+    until grep -qx sleep /proc/$pid/comm; do sleep 0.05; done
+    until checkpoint --kill $pid >&2; do sleep 0.1; done; wait
+    touch go; setsid restart $pid </dev/null >/dev/null 2>&1 &
+    until [ -e result ]; do sleep 0.05; done; cat result; kill $pid`);
+  expect(stdout).toMatch(/a seccomp filter.*caller-confined/s);
+});
+
 test('counts subordinate UIDs as their owner, and runs nothing under them', async () => {
   await shell(`echo ${ATTACKER}:${FIRST_SUBORDINATE}:65536 >/etc/subuid`);
   // The agent rejects one of the 64 connections if the user has another one at that moment, so reconnect.
