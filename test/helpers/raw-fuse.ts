@@ -63,14 +63,17 @@ export interface FuseReply {
 export class RawFuse {
   private unique = 2n;
   private received = Buffer.alloc(0);
+  // Joined only on demand. Each invalidation is a chunk, and a copy of the backlog per chunk would slow this client
+  // down until the server drops the connection.
+  private readonly chunks: Buffer[] = [];
   /** The caller's PID, which is sent in the header of each request. */
   pid = 0;
   /** The invalidations received up to the most recent reply. */
   readonly invalidations: Invalidation[] = [];
 
   private constructor(readonly socket: TLSSocket) {
-    socket.on('data', (chunk) => {
-      this.received = Buffer.concat([this.received, chunk]);
+    socket.on('data', (chunk: Buffer) => {
+      this.chunks.push(chunk);
       socket.emit('more');
     });
     socket.on('error', () => socket.destroy()).on('close', () => socket.emit('more'));
@@ -94,8 +97,9 @@ export class RawFuse {
 
   private async readExactly(size: number): Promise<Buffer> {
     while (this.received.length < size) {
-      if (this.socket.destroyed) throw new Error('the connection closed');
-      await once(this.socket, 'more');
+      if (this.chunks.length > 0) this.received = Buffer.concat([this.received, ...this.chunks.splice(0)]);
+      else if (this.socket.destroyed) throw new Error('the connection closed');
+      else await once(this.socket, 'more');
     }
     const taken = this.received.subarray(0, size);
     this.received = this.received.subarray(size);
