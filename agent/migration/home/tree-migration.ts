@@ -342,7 +342,8 @@ export class TreeMigration {
     };
   }
 
-  // On homefs, `execve` itself waits briefly for a file's last writer.
+  // Waits until the source's file server has closed the files that a returning tree has written. A tree that stays
+  // on homefs needs no such wait, because `execve` there waits briefly for a file's last writer.
   private async awaitFormerServer(): Promise<void> {
     const { fileServers, peers } = this.agent;
     if (!usesHomeFilesDirectly(peers, this.target.id, this.record)) return;

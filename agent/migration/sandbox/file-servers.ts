@@ -737,8 +737,8 @@ export class FileServers {
       enforceExit(running);
       if (running.network !== undefined) stopEndpoint(running.network, running.isAbandoned);
     };
-    if (link.closed)
-      handleExit(); // the server has exited while its network proxy was starting
+    // The server may have exited while its network proxy was starting.
+    if (link.closed) handleExit();
     else link.on('close', handleExit);
     return running;
   }
