@@ -26,6 +26,18 @@ export function untilExecuted(comm: string, pid: number | string = '$!'): string
   return `until grep -qx ${comm} /proc/${pid}/comm; do sleep 0.05; done`;
 }
 
+/**
+ * Waits until the remote node of a job from n1 has accepted the job's lease, which happens shortly after the job's
+ * first checkpoint. If the node fails earlier, the failover takes twice `limits.remote_timeout_s`.
+ */
+export async function waitForLease(lab: Lab, pid: number | string, timeoutMs = 60_000): Promise<void> {
+  await eventually(
+    () => lab.output('n1', ['sh', '-c', `cat /run/krg/state/homes/${pid}.json || :`], { cwd: '/' }),
+    (record) => record.includes('"leasedGeneration"'),
+    timeoutMs,
+  );
+}
+
 const MAX_ATTEMPTS = 3; // on a busy machine, an agent can miss its 2 s deadline for a reply
 
 /**

@@ -98,17 +98,18 @@ function outlivesRecord({ mayOutliveRecord }: GuestCopy, { generation }: HomeAns
 }
 
 /**
- * Returns whether the home node should declare a remote node dead, together with the guests on that node.
- * Guests keep running without an agent, so the home node waits for a stopped or overloaded agent as long as
- * the machine still accepts connections, up to `PERMANENT_FAILURE_MS`.
+ * Returns the time in ms until the home node declares a remote node dead, together with the guests on that node,
+ * assuming that the silence continues. The result is negative once the node counts as dead. Guests keep running
+ * without an agent, so the home node waits for a stopped or overloaded agent as long as the machine still accepts
+ * connections, up to `PERMANENT_FAILURE_MS`.
  *
  * @param silentMs how long the remote agent has not replied
  * @param unreachableMs how long the remote machine has not accepted a connection
  */
-export function isRemoteNodeDead(silentMs: number, unreachableMs: number, remoteTimeoutMs: number): boolean {
-  return (
-    Math.min(silentMs, unreachableMs) > remoteTimeoutMs ||
-    silentMs > Math.max(PERMANENT_FAILURE_MS, remoteTimeoutMs)
+export function msUntilNodeDead(silentMs: number, unreachableMs: number, remoteTimeoutMs: number): number {
+  return Math.min(
+    unreachableMs === 0 ? Infinity : remoteTimeoutMs - Math.min(silentMs, unreachableMs),
+    Math.max(PERMANENT_FAILURE_MS, remoteTimeoutMs) - silentMs,
   );
 }
 

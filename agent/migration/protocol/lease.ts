@@ -36,9 +36,9 @@ export interface LeaseView {
 
 /**
  * Returns the time in ms until the home node may restart the job, assuming that the silence continues. The
- * lease must have expired in every case. If only the agent is silent and the machine is reachable, the home
- * node also waits for `remoteTimeoutMs`. The job is frozen by then, but a restart would lose all work since
- * the last checkpoint.
+ * job may be restarted once the result is negative. The lease must have expired in every case. If only the agent
+ * is silent and the machine is reachable, the home node also waits for `remoteTimeoutMs`. The job is frozen by
+ * then, but a restart would lose all work since the last checkpoint.
  */
 export function msUntilRestart(
   { leaseRenewedMs, silentMs, unreachableMs }: LeaseView,
@@ -50,9 +50,4 @@ export function msUntilRestart(
     leaseRenewedMs + LEASE.homeExpiryMs - nowMs,
     Math.min(untilDeadMs, remoteTimeoutMs - silentMs),
   );
-}
-
-/** Returns whether the home node may restart the job now. */
-export function mayRestart(view: LeaseView, nowMs: number, remoteTimeoutMs: number): boolean {
-  return msUntilRestart(view, nowMs, remoteTimeoutMs) < 0;
 }

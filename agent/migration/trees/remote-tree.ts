@@ -43,8 +43,8 @@ import {
 } from '../../platform/linux/proc/proc';
 import type { ChannelRecord, HomeRecord, StreamPosition } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
-import { isRemoteNodeDead } from '../protocol/in-doubt';
-import { mayRestart, msUntilRestart, type LeaseView } from '../protocol/lease';
+import { msUntilNodeDead } from '../protocol/in-doubt';
+import { msUntilRestart, type LeaseView } from '../protocol/lease';
 import type { RelayBarriers } from '../sandbox/tree-barriers';
 import { BarrierQueue } from './barrier-queue';
 import { isAllowedFromShim, RelayWindow } from './relay-window';
@@ -574,7 +574,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     // A fenced guest never comes back, so the retry of a failed restart need not wait for another timeout.
     if (this.gone?.generation === generation && fencedGeneration === generation)
       this.emit('gone', this.gone.reason);
-    else if (this.isNodeDead(nowMs, silentMs))
+    else if (this.msUntilLost(nowMs, silentMs) < 0)
       this.emit('gone', `the node has been unreachable for ${Math.round(silentMs / 1000)} s`);
     else if (!this.isJob && this.unreachableForMs(nowMs) > 1000 * this.limits.remote_timeout_s)
       this.warnDeputies();
@@ -603,15 +603,16 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   /**
-   * Returns whether the tree has certainly stopped running on the silent remote node, so that this node may
-   * kill the deputies or restart the tree elsewhere. This method is the only place that makes the decision.
+   * Returns the time in ms until the tree has certainly stopped running on the silent remote node. Once the result
+   * is negative, this node may kill the deputies or restart the tree elsewhere. This method is the only place that
+   * makes the decision.
    */
-  private isNodeDead(nowMs: number, silentMs: number): boolean {
+  private msUntilLost(nowMs: number, silentMs: number): number {
     const view = this.leaseView(nowMs, silentMs);
     const timeoutMs = this.failureTimeoutMs;
     return this.isLeased
-      ? mayRestart(view, nowMs, timeoutMs)
-      : isRemoteNodeDead(silentMs, view.unreachableMs, timeoutMs);
+      ? msUntilRestart(view, nowMs, timeoutMs)
+      : msUntilNodeDead(silentMs, view.unreachableMs, timeoutMs);
   }
 
   // A remote node that has not accepted the lease yet freezes the tree only after its own timeout, which is
@@ -641,8 +642,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     const silentMs = nowMs - (this.disconnectedSinceMs ?? nowMs);
     if (this.problem !== undefined || silentMs < SILENCE_REPORT_AFTER_MS) return this.problem;
     const nodeName = this.peers.name(this.record.node);
-    const remainingMs = msUntilRestart(this.leaseView(nowMs, silentMs), nowMs, this.failureTimeoutMs);
-    const remaining = formatMs(Math.max(1000, remainingMs));
+    const remaining = formatMs(Math.max(1000, this.msUntilLost(nowMs, silentMs)));
     return `${nodeName} is not responding: the job will restart on another node from its last checkpoint in ${remaining}`;
   }
 

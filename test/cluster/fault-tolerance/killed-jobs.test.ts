@@ -1,7 +1,7 @@
 // Tests that a kill, as by the OOM killer, does not count as a job's exit, whereas the user's kill does. See
 // agent/migration/trees/job-kills.ts and agent/checkpoint/jobs/home-kills.ts.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, migrateTo } from '../../helpers/migration';
+import { eventually, migrateTo, waitForLease } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
 
 const TIMEOUT_MS = 90_000;
@@ -33,7 +33,7 @@ async function startJob(script: string): Promise<{ job: TestProcess; pid: number
   // The parent shell keeps the deputy from leading a process group.
   const job = lab.spawn('n1', [...AS_ANNA, 'sh', '-c', '"$@"; exit $?', 'sh', ...command], { cwd: '/' });
   const pid = Number((await job.waitForOutput(/^(\d+)\n/, TIMEOUT_MS))[1]);
-  await waitFor(`cat /run/krg/state/homes/${pid}.json`, /leasedGeneration/);
+  await waitForLease(lab, pid, TIMEOUT_MS);
   return { job, pid };
 }
 

@@ -1,7 +1,7 @@
 // Tests a job whose lease expires during a migration, when the relay that carries the renewals is down. The
 // shim's freeze must not block CRIU, and the job must not run again without a lease.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually } from '../../helpers/migration';
+import { eventually, waitForLease } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
 
 const TIMEOUT_MS = 90_000;
@@ -41,7 +41,7 @@ async function expireDuringMigration(): Promise<{
   const program = ['sh', '-c', 'echo $$; read -r line; echo intact'];
   const job = lab.spawn('n1', ['krgrun', '--node', 'n2', '--survive', ...program], { cwd: '/' });
   const [, pid = ''] = await job.waitForOutput(/^(\d+)\n/, TIMEOUT_MS);
-  await waitFor('n1', `grep -c leasedGeneration /run/krg/state/homes/${pid}.json || :`, '1');
+  await waitForLease(lab, pid, TIMEOUT_MS);
   await run('n2', `echo pause > ${FAILPOINTS}/source-detaching`);
   const migration = lab.exec('n1', ['migrate', pid, 'n3'], { timeoutMs: 2 * TIMEOUT_MS });
   const cgroup = `$(findmnt -nt cgroup2 -o target | head -1)/krg/guests/${pid}.*`;

@@ -2,7 +2,7 @@
 // ports as before and find its connections reset. While a restart is pending, krgadm and krgps must report
 // what the program is waiting for.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually } from '../../helpers/migration';
+import { eventually, waitForLease } from '../../helpers/migration';
 import { refusalText } from '../../helpers/refusal-matchers';
 
 // Answers requests over TCP and UDP. Also holds an outgoing TCP connection, and writes the result of the
@@ -75,6 +75,7 @@ test('restores ports and resets connections after the remote node fails', async 
   const jobs = (): Promise<string> => runInNode('krgadm jobs');
   // Wait for the job's first automatic checkpoint, which is taken long before the periodic interval ends.
   await eventually(jobs, (text) => /n2 +\d+s .* running/.test(text), 60_000);
+  await waitForLease(lab, await runInNode('cat pid'));
   await lab.kill('n2');
   const reasonPattern =
     /n2 is not responding: the job will restart on another node from its last checkpoint in \d+ s/;

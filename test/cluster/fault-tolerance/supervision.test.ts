@@ -4,7 +4,7 @@
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, scratchDirectory } from '../../helpers/migration';
+import { eventually, scratchDirectory, waitForLease } from '../../helpers/migration';
 import { waitUntilConnected } from '../../helpers/node-client';
 import type { TestProcess } from '../../helpers/running';
 
@@ -75,7 +75,7 @@ const waitForRecordField = ({ pid }: Program, field: string): Promise<string> =>
 async function startCheckpointedJob(directory: string): Promise<Program> {
   const job = await startOnN2(['--survive', 'perl', '-e', PROGRAM], directory);
   await lab.output('n1', ['checkpoint', job.pid]);
-  await waitForRecordField(job, 'leasedGeneration');
+  await waitForLease(lab, job.pid, TIMEOUT_MS);
   return job;
 }
 

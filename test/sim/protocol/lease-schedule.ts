@@ -4,7 +4,7 @@
 // (agent/migration/protocol/lease.ts, agent/platform/daemon/awake-time.ts); the remote side is a model of
 // native/shim/lease.c.
 import { tickAwakeTime, startAwakeTime, type AwakeTime } from '../../../agent/platform/daemon/awake-time';
-import { LEASE, mayRestart } from '../../../agent/migration/protocol/lease';
+import { LEASE, msUntilRestart } from '../../../agent/migration/protocol/lease';
 import { createRng, Timeline } from './timeline';
 
 /** The maximum relative clock drift of ordinary machines. */
@@ -175,7 +175,7 @@ class Schedule {
       silentMs,
       unreachableMs: this.isMachineReachable ? 0 : silentMs,
     };
-    if (silentMs > 0 && mayRestart(view, this.awake.ms, this.remoteTimeoutMs))
+    if (silentMs > 0 && msUntilRestart(view, this.awake.ms, this.remoteTimeoutMs) < 0)
       this.restartedAtMs = this.time.now;
     else
       this.time.after(HOME_POLL_INTERVAL_MS, () => this.whenAwake(this.homeSleeps, () => this.checkHome()));

@@ -3,7 +3,7 @@
 // docs/design/migration-protocol.md.
 import {
   PERMANENT_FAILURE_MS,
-  isRemoteNodeDead,
+  msUntilNodeDead,
   isRetainedMemoryObsolete,
   decideGuest,
   decideFrozen,
@@ -93,7 +93,7 @@ test.each<[string, number, number, boolean]>([
   ['had a stopped agent and is now powered off', 600_000, 60_001, true],
   ['has had no agent for a day', PERMANENT_FAILURE_MS + 1, 0, true],
 ])('decides whether a remote node is dead that %s', (_case, silentMs, unreachableMs, expected) => {
-  expect(isRemoteNodeDead(silentMs, unreachableMs, 60_000)).toBe(expected);
+  expect(msUntilNodeDead(silentMs, unreachableMs, 60_000) < 0).toBe(expected);
 });
 
 test('retains post-copy memory only while the tree is on the target of that migration', () => {

@@ -1,7 +1,7 @@
 // Tests when a home node may restart a job from a checkpoint if the job's remote node holds a lease. The
 // table gives the seconds since the last renewal, since the agent's last reply, and since the machine became
 // unreachable.
-import { mayRestart } from '../../../../../agent/migration/protocol/lease';
+import { msUntilRestart } from '../../../../../agent/migration/protocol/lease';
 
 test.each<[string, number, number, number, boolean]>([
   ['the last renewal may still be valid', 25, 25, 25, false],
@@ -16,5 +16,5 @@ test.each<[string, number, number, number, boolean]>([
     silentMs: 1000 * silentS,
     unreachableMs: 1000 * unreachableS,
   };
-  expect(mayRestart(view, now, 60_000)).toBe(expected);
+  expect(msUntilRestart(view, now, 60_000) < 0).toBe(expected);
 });

@@ -79,7 +79,7 @@ test.each([
     record,
     {} as NativeSockets,
     { has: () => false },
-    { relay: () => relay } as unknown as Peers,
+    { relay: () => relay, name: () => 'n2' } as unknown as Peers,
     { remote_timeout_s: 60, partition_timeout_s: 3600 },
     pino({ level: 'silent' }),
   );
@@ -89,6 +89,7 @@ test.each([
   tree.resume();
   tree.checkNodeFailure(sinceMs + atMs - 2_000);
   expect(isLost).toBe(false);
+  if (tree.isJob) expect(tree.describeOutage(sinceMs + atMs - 21_000)).toMatch(/checkpoint in 2\d s$/);
   tree.checkNodeFailure(sinceMs + atMs);
   expect(isLost).toBe(true);
   tree.close();
