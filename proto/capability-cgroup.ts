@@ -2,7 +2,7 @@
 // cgroup. The kernel puts each child into its parent's cgroup at fork, so inheritance needs no daemon and
 // misses no process.
 import { defaultSets, hasCapability, inheritAtFork, maskOf, type CapabilitySets } from './capabilities';
-import { ANYWHERE, decodeNodes, encodeNodes, type NodeSets } from './node-sets';
+import { ANYWHERE, decodeNodes, encodeNodes, intersectNodeSets, type NodeSets } from './node-sets';
 
 /** The data encoded in the name of a capability cgroup. */
 export interface CapabilityRecord {
@@ -28,6 +28,7 @@ export interface CapabilityRecord {
   readonly serial: number;
 }
 
+const PLACEMENT_CAPABILITIES = maskOf(['CAN_MIGRATE', 'ALLOW_UNTRUSTED']);
 const SETS = ['e', 'p', 'd', 'i'].map((letter) => `${letter}(?<${letter}>[0-7]{1,10})`).join('\\.');
 const NAME = new RegExp(
   `^${SETS}\\.l(?<l>[01])(?<f>\\.f1)?(?:\\.a(?<a>[0-9a-f]{1,64}))?(?:\\.n(?<n>[0-9a-f]{1,64}))?(?:\\.u(?<u>[1-9]\\d{0,9}))?@(?<owner>[1-9]\\d{0,9})\\.(?<serial>\\d{1,10})$`,
@@ -138,16 +139,45 @@ export function withFilter(name: string, ownerPid: number): string {
 }
 
 /**
- * Returns the one cgroup name for all processes of a restarted tree: that of the root, which comes first in `names`.
+ * Returns the one cgroup name for all processes of a restarted tree. The name is that of the root, which comes first
+ * in `processes`, plus the restrictions of every other record: the lock, the node sets, and the lack of CAN_MIGRATE or
+ * ALLOW_UNTRUSTED. A restart thus lets no process go to a node from which the user had barred that process.
+ *
  * The flag for krgrun's seccomp filter stays only if every process has the flag. A process without the filter could
  * otherwise confine a child with another filter, which the agent would take for krgrun's.
  */
-export function nameForRestart(names: readonly string[]): string {
-  const [rootName = ''] = names;
-  const record = decodeSets(rootName);
-  if (record?.filtered !== true || names.every((name) => decodeSets(name)?.filtered === true))
-    return rootName;
-  return withChanges(record, record.ownerPid, { filtered: false });
+export function nameForRestart(
+  processes: readonly { readonly pid: number; readonly capabilities: string }[],
+): string {
+  const { pid = 0, capabilities: rootName = '' } = processes[0] ?? {};
+  const root = recordOrDefault(decodeSets(rootName), pid);
+  const combined = processes
+    .filter(({ capabilities }) => capabilities !== rootName)
+    .reduce((record, process) => withRestrictionsOf(record, process), root);
+  const name = withChanges(combined, pid, {});
+  return name === withChanges(root, pid, {}) ? rootName : name;
+}
+
+// Changes only the inheritable sets, which apply to every process in the cgroup except the owner.
+function withRestrictionsOf(
+  record: CapabilityRecord,
+  { pid, capabilities }: { readonly pid: number; readonly capabilities: string },
+): CapabilityRecord {
+  const other = recordOrDefault(decodeSets(capabilities), pid);
+  const { effective, permitted } = effectiveSetsFor(capabilities, pid) ?? other.sets;
+  const inherited = inheritAtFork(other.sets);
+  const keptOf = (mask: number): number => mask | ~PLACEMENT_CAPABILITIES;
+  return {
+    ...record,
+    sets: {
+      ...record.sets,
+      inheritableEffective: record.sets.inheritableEffective & keptOf(effective & inherited.effective),
+      inheritablePermitted: record.sets.inheritablePermitted & keptOf(permitted & inherited.permitted),
+    },
+    locked: record.locked || other.locked,
+    filtered: record.filtered && other.filtered,
+    nodes: intersectNodeSets([record.nodes, other.nodes]),
+  };
 }
 
 /** Returns the cgroup name with the given fields replaced. `name` is empty for a process without a record. */
@@ -161,11 +191,16 @@ function withChanges(
   changes: Partial<CapabilityRecord>,
 ): string {
   const { ownerPid, sets, locked, serial, filtered, nodes, ownerUid } = {
-    ...{ ownerPid: pid, sets: defaultSets(), locked: false, serial: 0, filtered: false, nodes: ANYWHERE },
-    ...record,
+    ...recordOrDefault(record, pid),
     ...changes,
   };
   return encodeSets(ownerPid, sets, locked, serial, filtered, nodes, ownerUid);
+}
+
+function recordOrDefault(record: CapabilityRecord | undefined, ownerPid: number): CapabilityRecord {
+  return (
+    record ?? { ownerPid, sets: defaultSets(), locked: false, serial: 0, filtered: false, nodes: ANYWHERE }
+  );
 }
 
 function encodeNodeSet(letter: string, nodes: readonly number[] | undefined): string {

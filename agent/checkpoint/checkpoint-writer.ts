@@ -514,6 +514,7 @@ export class CheckpointWriter {
     const { processes, channels, user, terminals } = facts;
     const { peers } = this.agent;
     const uid = user === 'root' ? 0 : user.uid;
+    const capabilityNameOf = this.deps.treeInspector.capabilityNamesFor(tree.record.pid, facts);
     return {
       format: MANIFEST_FORMAT,
       pid: tree.record.pid,
@@ -535,7 +536,7 @@ export class CheckpointWriter {
       criuVersion: this.agent.criuHealth.status?.version ?? '',
       members: processes.map((treeProcess) => treeProcess.pid),
       capabilities: nameForRestart(
-        [root, ...processes].map(this.deps.treeInspector.capabilityNamesFor(tree.record.pid, facts)),
+        [root, ...processes].map((member) => ({ pid: member.pid, capabilities: capabilityNameOf(member) })),
       ),
       lost: socketsAfterRestart(facts)
         .filter(({ state }) => state === 'lost')

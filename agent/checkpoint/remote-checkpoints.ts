@@ -405,7 +405,7 @@ async function buildManifest(
     clocks: clocks ?? NO_CLOCKS,
     criuVersion,
     members: processes.map((treeProcess) => treeProcess.pid),
-    capabilities: nameForRestart(processes.map(({ capabilities }) => capabilities)),
+    capabilities: nameForRestart(processes),
     lost: sockets
       .filter(({ state }) => state === 'lost')
       .map((socket) => ({ pid: socket.pid, fd: socket.fd })),

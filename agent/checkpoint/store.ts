@@ -59,7 +59,7 @@ export interface Manifest extends OwnerFields {
   readonly criuVersion: string;
   /** The PIDs of all processes, starting with the root of the tree. */
   readonly members: readonly number[];
-  /** The name of the root process's capability cgroup (proto/capability-cgroup.ts), or empty. */
+  /** The name of the capability cgroup in which all processes restart (`nameForRestart`), or empty. */
   readonly capabilities: string;
   /** The open files that the user has no permission to open, so that root must open them. */
   readonly rootOpened?: readonly RootOpenedFile[];

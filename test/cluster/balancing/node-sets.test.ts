@@ -108,6 +108,26 @@ test.each([
   else expect(output).toMatch(new RegExp(`^krgrun: .*${message.source}\n\\[${code}\\]$`));
 });
 
+test("keeps a child's node set across a checkpoint and restart", async () => {
+  const pid = await start('--home', `sh -c 'sleep 1000 & wait'`);
+  const child = await eventually(
+    () => crashLab.shell('n1').run(`pgrep -xP ${pid} sleep`),
+    (found) => found !== '',
+  );
+  started.push(Number(child));
+  const checkpointed = await run('n1', `krgadm deny ${child} n2 && checkpoint --kill ${pid}`);
+  expect(checkpointed).toMatch(/\[0\]$/);
+  await run(
+    'n1',
+    `while [ -e /proc/${pid} ] || [ -e /proc/${child} ]; do sleep 0.05; done
+    setsid restart ${pid} </dev/null >/dev/null 2>&1 &`,
+  );
+  await eventually(
+    () => listPlacement(Number(child)),
+    (text) => text.endsWith(' n2'),
+  );
+});
+
 test('refuses to launch a program when none of its allowed nodes is up', async () => {
   await crashLab.lab.kill('n3');
   await eventually(

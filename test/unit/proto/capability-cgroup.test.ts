@@ -2,9 +2,16 @@
 // for the process that owns the cgroup and for its descendants.
 import fc from 'fast-check';
 import { defaultSets, hasCapability, inheritAtFork, type CapabilitySets } from '../../../proto/capabilities';
-import { decodeSets, effectiveSetsFor, encodeSets, withMigration } from '../../../proto/capability-cgroup';
+import {
+  decodeSets,
+  effectiveSetsFor,
+  encodeSets,
+  nameForRestart,
+  withMigration,
+} from '../../../proto/capability-cgroup';
+import { mayRunOn } from '../../../proto/node-sets';
 
-const mask = fc.nat(0o17777);
+const mask = fc.nat(0o177777);
 const anySets: fc.Arbitrary<CapabilitySets> = fc.record({
   effective: mask,
   permitted: mask,
@@ -90,4 +97,54 @@ test('grants CAN_MIGRATE to an automatically migrated process and its descendant
     7,
   );
   expect(withMigration(notPermitted, 65_602)).toBe(notPermitted);
+});
+
+describe('the record of a restarted tree', () => {
+  const [ROOT, CHILD, GRANDCHILD] = [100, 101, 102];
+  const fewNodes = fc.option(fc.subarray([1, 2, 3], { minLength: 1 }), { nil: undefined });
+  const nameOf = (pid: number): fc.Arbitrary<string> =>
+    fc.oneof(
+      fc.constant(''),
+      fc
+        .tuple(anySets, fc.boolean(), fc.boolean(), fc.record({ allow: fewNodes, deny: fewNodes }))
+        .map(([sets, locked, filtered, nodes]) => encodeSets(pid, sets, locked, 1, filtered, nodes)),
+    );
+
+  function permissionsOf(name: string, pid: number): string[] {
+    const { locked = false, filtered = false, nodes = {} } = decodeSets(name) ?? {};
+    const sets = effectiveSetsFor(name, pid) ?? defaultSets();
+    return [
+      ...(locked ? [] : ['unlocked']),
+      ...(filtered ? ['filtered'] : []),
+      ...[1, 2, 3].filter((node) => mayRunOn(nodes, node)).map((node) => `n${node}`),
+      ...(['effective', 'permitted'] as const).flatMap((set) =>
+        (['CAN_MIGRATE', 'ALLOW_UNTRUSTED'] as const)
+          .filter((capability) => hasCapability(sets[set], capability))
+          .map((capability) => `${set} ${capability}`),
+      ),
+    ];
+  }
+
+  test('gives no process a permission that the process lacked', () => {
+    fc.assert(
+      fc.property(nameOf(ROOT), nameOf(CHILD), (rootName, childName) => {
+        const processes = [
+          { pid: ROOT, capabilities: rootName },
+          { pid: CHILD, capabilities: childName },
+          { pid: GRANDCHILD, capabilities: childName },
+        ];
+        const name = nameForRestart(processes);
+        for (const { pid, capabilities } of processes)
+          expect(permissionsOf(capabilities, pid)).toEqual(expect.arrayContaining(permissionsOf(name, pid)));
+      }),
+    );
+  });
+
+  test('is unchanged if all processes share one record', () => {
+    fc.assert(
+      fc.property(nameOf(ROOT), (capabilities) => {
+        expect(nameForRestart([ROOT, CHILD].map((pid) => ({ pid, capabilities })))).toBe(capabilities);
+      }),
+    );
+  });
 });
