@@ -23,6 +23,19 @@ static bool send_request(int diag_fd, uint16_t type, uint16_t flags, const void 
     return writev(diag_fd, parts, 2) >= 0;
 }
 
+/*
+ * Like recv(2), but fails with EPROTO unless the kernel sent the message. Root also queries network
+ * namespaces that a user owns, and such a user can send to root's socket.
+ */
+static ssize_t receive_netlink(int fd, void *buffer, size_t size) {
+    struct sockaddr_nl sender = {0};
+    socklen_t sender_size = sizeof sender;
+    const ssize_t count = recvfrom(fd, buffer, size, 0, (struct sockaddr *)&sender, &sender_size);
+    if (count < 0 || sender.nl_pid == 0) return count;
+    errno = EPROTO;
+    return -1;
+}
+
 bool dump_sockets(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context) {
     return dump_netlink(diag_fd, SOCK_DIAG_BY_FAMILY, request, size, handle, context);
 }
@@ -32,10 +45,11 @@ bool dump_netlink(int diag_fd, uint16_t type, const void *request, size_t size, 
     static _Alignas(8) char response[1 << 15];
     if (!send_request(diag_fd, type, NLM_F_DUMP, request, size)) return false;
     for (;;) {
-        ssize_t remaining = recv(diag_fd, response, sizeof response, 0);
+        ssize_t remaining = receive_netlink(diag_fd, response, sizeof response);
         if (remaining <= 0) return false;
-        for (const struct nlmsghdr *at = (const void *)response; NLMSG_OK(at, (size_t)remaining);
-             at = NLMSG_NEXT(at, remaining)) {
+        /* An unaligned last message makes `remaining` negative. */
+        for (const struct nlmsghdr *at = (const void *)response;
+             remaining > 0 && NLMSG_OK(at, (size_t)remaining); at = NLMSG_NEXT(at, remaining)) {
             if (at->nlmsg_type == NLMSG_DONE) return true;
             if (at->nlmsg_type == NLMSG_ERROR) {
                 errno = -((const struct nlmsgerr *)NLMSG_DATA(at))->error;
@@ -50,7 +64,7 @@ bool look_up_socket(int diag_fd, const void *request, size_t size, void *found, 
     _Alignas(8) char response[512];
     const struct nlmsghdr *header = (const void *)response;
     if (!send_request(diag_fd, SOCK_DIAG_BY_FAMILY, 0, request, size) ||
-        recv(diag_fd, response, sizeof response, 0) < (ssize_t)NLMSG_LENGTH(found_size) ||
+        receive_netlink(diag_fd, response, sizeof response) < (ssize_t)NLMSG_LENGTH(found_size) ||
         header->nlmsg_type != SOCK_DIAG_BY_FAMILY)
         return false;
     memcpy(found, NLMSG_DATA(header), found_size);
@@ -61,7 +75,7 @@ bool query_socket(int diag_fd, const void *request, size_t size, sock_diag_handl
     _Alignas(8) char response[4096];
     const struct nlmsghdr *header = (const void *)response;
     if (!send_request(diag_fd, SOCK_DIAG_BY_FAMILY, 0, request, size)) return false;
-    ssize_t count = recv(diag_fd, response, sizeof response, 0);
+    ssize_t count = receive_netlink(diag_fd, response, sizeof response);
     if (count < 0 || !NLMSG_OK(header, (size_t)count) || header->nlmsg_type != SOCK_DIAG_BY_FAMILY)
         return false;
     handle(context, header);
@@ -71,7 +85,7 @@ bool query_socket(int diag_fd, const void *request, size_t size, sock_diag_handl
 void destroy_socket(int diag_fd, const void *request, size_t size) {
     char acknowledgment[512];
     if (send_request(diag_fd, SOCK_DESTROY, NLM_F_ACK, request, size))
-        recv(diag_fd, acknowledgment, sizeof acknowledgment, 0);
+        receive_netlink(diag_fd, acknowledgment, sizeof acknowledgment);
 }
 
 const void *find_attribute(const struct nlmsghdr *response, size_t size, uint16_t type, size_t *length) {
