@@ -11,6 +11,7 @@
  */
 #include "lib/trusted-links.h"
 
+#include "lib/ghost-name.h"
 #include "preload/no-libc.h"
 
 #include <errno.h>
@@ -52,10 +53,12 @@ static bool has_trusted_owner(const struct stat *file, long directory) {
            (file->st_uid == (uid_t)preload_syscall(SYS_geteuid, 0, 0, 0, 0) && is_in_proc(directory));
 }
 
-/* Returns whether `name` is a symbolic link that no user has created or can replace. */
+/* Returns whether `name` is a symbolic link that no user has created or can replace. A confined service with
+ * UID 0 can replace a ghost or its directory in /tmp. */
 static bool is_trusted_link(long directory, const char *name) {
     struct stat parent, link;
-    return preload_syscall(SYS_newfstatat, directory, (long)"", (long)&parent, AT_EMPTY_PATH) == 0 &&
+    return !is_ghost_name(name) &&
+           preload_syscall(SYS_newfstatat, directory, (long)"", (long)&parent, AT_EMPTY_PATH) == 0 &&
            has_trusted_owner(&parent, directory) &&
            ((parent.st_mode & (S_IWGRP | S_IWOTH)) == 0 || (parent.st_mode & S_ISVTX) != 0) &&
            preload_syscall(SYS_newfstatat, directory, (long)name, (long)&link, AT_SYMLINK_NOFOLLOW) == 0 &&

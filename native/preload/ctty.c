@@ -165,6 +165,7 @@ static long open_at(int directory, const char *path, int flags, long mode) {
     long error = (flags & O_CREAT) != 0 ? prepare_ghost_directory(path) : 0;
     if (error != 0) return error;
     long fd = open_via_trusted_links(directory, path, flags, mode);
+    if ((flags & O_CREAT) != 0) remember_ghost(fd, path);
     if ((flags & (O_CREAT | O_PATH)) != 0) return fd;
     /* CRIU first opens each named pipe with exactly these flags. */
     if (fd >= 0 && flags == O_RDWR) return reject_planted_pipe(fd, directory, path);

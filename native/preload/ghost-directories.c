@@ -6,14 +6,19 @@
  * during the restore would not help: any user could open the file with O_PATH, and reopen that descriptor
  * once the file has its mode back.
  *
- * No other user can create a directory first, because each directory has its own random name.
+ * No other user can create a directory first, because each directory has its own random name. A sandboxed
+ * process of the same user can enter a directory below /tmp, however, and replace the ghost. CRIU must then
+ * not give another file the ghost's owner and mode.
  */
 #include "preload/ghost-directories.h"
 
 #include "lib/ghost-name.h"
+#include "lib/trusted-links.h"
 #include "preload/no-libc.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/types.h>
 
@@ -25,6 +30,10 @@ EXPORTED int unlink(const char *path);
 EXPORTED int rmdir(const char *path);
 
 enum { PRIVATE_MODE = 0700, MAX_DIRECTORY_BYTES = 64 };
+
+/* The regular ghost that this process has created last. `st_mode` is 0 if the latest ghost has another type.
+ */
+static struct stat latest_ghost;
 
 static const char *base_name(const char *path) {
     const char *name = path;
@@ -45,14 +54,39 @@ static bool find_ghost_directory(const char *path, char directory[MAX_DIRECTORY_
 long prepare_ghost_directory(const char *path) {
     char directory[MAX_DIRECTORY_BYTES];
     if (!find_ghost_directory(path, directory)) return 0;
+    latest_ghost.st_mode = 0;
     long result = preload_syscall(SYS_mkdir, (long)directory, PRIVATE_MODE, 0, 0);
     if (result == -ENOENT) return -ENOTDIR; /* after ENOENT, CRIU would create the ghost in an ancestor */
     return result == -EEXIST ? 0 : result;
 }
 
+bool is_ghost_path(const char *path) {
+    return is_ghost_name(base_name(path));
+}
+
+void remember_ghost(long fd, const char *path) {
+    if (fd >= 0 && is_ghost_path(path)) preload_syscall(SYS_fstat, fd, (long)&latest_ghost, 0, 0);
+}
+
+long open_latest_ghost(int directory, const char *path) {
+    struct stat found;
+    const long fd = open_via_trusted_links(directory, path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0);
+    if (fd < 0) return fd;
+    if (preload_syscall(SYS_fstat, fd, (long)&found, 0, 0) == 0 &&
+        (latest_ghost.st_mode == 0
+             ? !S_ISREG(found.st_mode)
+             : found.st_dev == latest_ghost.st_dev && found.st_ino == latest_ghost.st_ino))
+        return fd;
+    preload_syscall(SYS_close, fd, 0, 0, 0);
+    return -EACCES;
+}
+
 /* CRIU creates a deleted directory like `mkdir -p`, and sets that directory's mode afterward. */
 int mkdirat(int directory, const char *path, mode_t mode) {
-    if (is_ghost_name(base_name(path))) mode = PRIVATE_MODE;
+    if (is_ghost_path(path)) {
+        mode = PRIVATE_MODE;
+        latest_ghost.st_mode = 0;
+    }
     return (int)preload_set_errno(preload_syscall(SYS_mkdirat, directory, (long)path, mode, 0));
 }
 

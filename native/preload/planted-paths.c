@@ -6,6 +6,7 @@
  */
 #include "preload/planted-paths.h"
 
+#include "preload/ghost-directories.h"
 #include "preload/no-libc.h"
 
 #include <errno.h>
@@ -68,8 +69,21 @@ static long change_socket(long number, int directory, const char *path, long fir
     return result;
 }
 
+/* Like change_socket(), for a ghost. A path in /proc/self/fd leads to a symbolic link itself, and no further.
+ */
+static long change_ghost(long number, int directory, const char *path, long first, long second) {
+    char name[PRELOAD_PATH_BYTES];
+    long fd = open_latest_ghost(directory, path);
+    if (fd < 0) return fd;
+    long result = preload_syscall(number, (long)preload_fd_path(name, (int)fd), first, second, 0);
+    preload_syscall(SYS_close, fd, 0, 0, 0);
+    return result;
+}
+
 /* CRIU passes no flags only for a socket. */
 int fchownat(int directory, const char *path, uid_t uid, gid_t gid, int flags) {
+    if (is_ghost_path(path))
+        return (int)preload_set_errno(change_ghost(SYS_chown, directory, path, uid, gid));
     if (flags != 0)
         return (int)preload_set_errno(preload_syscall5(SYS_fchownat, directory, (long)path, uid, gid, flags));
     return (int)preload_set_errno(
@@ -79,6 +93,7 @@ int fchownat(int directory, const char *path, uid_t uid, gid_t gid, int flags) {
 /* CRIU's mode includes the file type. CRIU passes no flags. */
 int fchmodat(int directory, const char *path, mode_t mode, int flags) {
     (void)flags;
+    if (is_ghost_path(path)) return (int)preload_set_errno(change_ghost(SYS_chmod, directory, path, mode, 0));
     return (int)preload_set_errno(S_ISSOCK(mode)
                                       ? change_socket(SYS_chmod, directory, path, mode, 0)
                                       : preload_syscall(SYS_fchmodat, directory, (long)path, mode, 0));
