@@ -37,7 +37,7 @@ import { PrecopyHelperError, type PrecopyHelper } from '../platform/criu/precopy
 import { precopyMemory } from './precopy';
 import { linkBaseCheckpoint } from './incremental';
 import { createFinalDirectory } from '../platform/criu/pre-dump-rounds';
-import { outsiderOf } from '../migration/source/hidden-confinement';
+import { foreignFilterReason, outsiderOf } from '../migration/source/hidden-confinement';
 import { readPrivilegedScheduling } from '../platform/criu/thread-scheduling';
 import { toOwner } from '../platform/linux/proc/credentials';
 import { processRef } from '../platform/linux/proc/process-ref';
@@ -458,6 +458,7 @@ export class CheckpointWriter {
       imageUser: withHomeIds(agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
       hasShimFilter: countNotifyFilters(agent, root.outerPid) > 0,
+      checkFilters: () => foreignFilterReason(agent, root, facts.processes),
       waits: threads,
       isLazy: false,
       areSameFiles: false,

@@ -4,6 +4,9 @@
  * thread's only seccomp filter is krgrun's. `guest` is like `all`, but skips the oldest filter, which the
  * shim has installed (lib/notify-filter.h). The exit status is an `enum verdict`.
  *
+ * krg-confinement filter|guest-filter TID...: checks only the seccomp filters, and so also works on the
+ * threads of a frozen tree.
+ *
  * krg-confinement cgroup PATH AGENT_PATH: detects BPF programs that apply to a cgroup but not to the agent's.
  *
  * lib/outsider.h describes the check for Landlock.
@@ -46,7 +49,13 @@ enum {
     GET_ROBUST_LIST_32 = 312,
 };
 
-static bool has_notify_filter;
+static const struct scope {
+    const char *name;
+    bool checks_landlock, checks_filter, has_notify_filter;
+} SCOPES[] = {
+    {"landlock", true, false, false}, {"all", true, true, false},          {"guest", true, true, true},
+    {"filter", false, true, false},   {"guest-filter", false, true, true},
+};
 
 static void interrupt_wait(int signal_number) {
     (void)signal_number;
@@ -89,7 +98,7 @@ static enum verdict probe_landlock(pid_t tid, pid_t outsider) {
     return result == -EFAULT ? VERDICT_FREE : VERDICT_LANDLOCK;
 }
 
-static enum verdict try_thread(pid_t tid, pid_t outsider, bool checks_filter) {
+static enum verdict try_thread(pid_t tid, pid_t outsider, const struct scope *scope) {
     int status;
     if (ptrace(PTRACE_SEIZE, tid, 0, PTRACE_O_TRACESYSGOOD) != 0)
         return fail("cannot trace it, for example because a debugger does: %m"), VERDICT_UNKNOWN;
@@ -102,18 +111,20 @@ static enum verdict try_thread(pid_t tid, pid_t outsider, bool checks_filter) {
      */
     ptrace(PTRACE_SETOPTIONS, tid, 0, PTRACE_O_TRACESYSGOOD | PTRACE_O_SUSPEND_SECCOMP);
     const long intercepted_signal = status >> 16 == 0 ? WSTOPSIG(status) : 0;
-    enum verdict verdict = intercepted_signal == 0 ? probe_landlock(tid, outsider) : VERDICT_UNKNOWN;
-    if (verdict == VERDICT_FREE && checks_filter && !has_only_krgrun_filter(tid, has_notify_filter))
+    enum verdict verdict = intercepted_signal == 0 ? VERDICT_FREE : VERDICT_UNKNOWN;
+    if (verdict == VERDICT_FREE && scope->checks_landlock) verdict = probe_landlock(tid, outsider);
+    if (verdict == VERDICT_FREE && scope->checks_filter &&
+        !has_only_krgrun_filter(tid, scope->has_notify_filter))
         verdict = VERDICT_FOREIGN_FILTER;
     ptrace(PTRACE_DETACH, tid, 0, intercepted_signal);
     return verdict;
 }
 
-static enum verdict inspect_thread(pid_t tid, pid_t outsider, bool checks_filter) {
+static enum verdict inspect_thread(pid_t tid, pid_t outsider, const struct scope *scope) {
     enum verdict verdict = VERDICT_UNKNOWN;
     alarm(THREAD_TIMEOUT_S);
     for (int i = 0; i < MAX_ATTEMPTS && verdict == VERDICT_UNKNOWN && *failure() == '\0'; i++)
-        verdict = try_thread(tid, outsider, checks_filter);
+        verdict = try_thread(tid, outsider, scope);
     if (verdict == VERDICT_UNKNOWN) fail("it did not complete the check");
     return verdict;
 }
@@ -124,27 +135,34 @@ static pid_t parse_thread(const char *text) {
     return (pid_t)tid;
 }
 
+static const struct scope *find_scope(const char *name) {
+    for (size_t i = 0; i < sizeof SCOPES / sizeof *SCOPES; i++)
+        if (strcmp(name, SCOPES[i].name) == 0) return &SCOPES[i];
+    return NULL;
+}
+
 int main(int argc, char **argv) {
     program_name = "krg-confinement";
     if (argc == 4 && strcmp(argv[1], "cgroup") == 0)
         return has_added_cgroup_program(argv[2], argv[3], VERDICT_UNKNOWN) ? VERDICT_CGROUP_PROGRAM
                                                                            : VERDICT_FREE;
-    has_notify_filter = argc >= 3 && strcmp(argv[1], "guest") == 0;
-    if (argc < 3 || (strcmp(argv[1], "landlock") != 0 && strcmp(argv[1], "all") != 0 && !has_notify_filter))
-        die(EXIT_USAGE,
-            "usage: krg-confinement landlock|all|guest TID... | cgroup PATH AGENT_PATH (internal to krgd)");
+    const struct scope *scope = argc >= 3 ? find_scope(argv[1]) : NULL;
+    if (scope == NULL)
+        die(EXIT_USAGE, "usage: krg-confinement SCOPE TID... | cgroup PATH AGENT_PATH (internal to krgd)");
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
     alarm(THREAD_TIMEOUT_S);
-    pid_t outer_pid, outsider = create_outsider_for(parse_thread(argv[2]), &outer_pid);
+    pid_t outer_pid = 0;
+    const pid_t outsider =
+        scope->checks_landlock ? create_outsider_for(parse_thread(argv[2]), &outer_pid) : 0;
     enum verdict verdict = VERDICT_FREE;
     for (int i = 2; i < argc && verdict == VERDICT_FREE; i++) {
         const pid_t tid = parse_thread(argv[i]);
-        verdict = inspect_thread(tid, outsider, strcmp(argv[1], "landlock") != 0);
+        verdict = inspect_thread(tid, outsider, scope);
         if (verdict != VERDICT_UNKNOWN || i == 2 || kill(tid, 0) == 0) continue;
         verdict = VERDICT_FREE; /* a further thread has exited */
         clear_failure();
     }
-    waitpid(outer_pid, NULL, 0);
+    if (outer_pid > 0) waitpid(outer_pid, NULL, 0);
     if (verdict == VERDICT_UNKNOWN) warn("%s", failure());
     return (int)verdict;
 }

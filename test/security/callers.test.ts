@@ -430,6 +430,52 @@ test("takes no other filter for krgrun's, after a restart of a tree in which onl
   expect(stdout).toMatch(/a seccomp filter.*caller-confined/s);
 });
 
+// A confined service with UID 0 can start a child in any cgroup, with clone3(2).
+describe("a confined process that has joined a cgroup of krg's", () => {
+  const CGROUPS = '$(findmnt -nt cgroup2 -o target | head -1)';
+  const joinCgroupOf = (pid: number): string =>
+    `echo $$ >${CGROUPS}$(sed -n "s/^0:://p" /proc/${pid}/cgroup)/cgroup.procs`;
+  const RECORDED_SANDBOXES = [
+    ["a filter of root's own", `${CONFINE} seccomp`, 'seccomp filter'],
+    ["a filter of a user's own", `${AS_USER} ${CONFINE} seccomp`, 'seccomp filter'],
+    ["krgrun's filter inside Landlock", `${CONFINE} privileged-landlock krgrun`, 'a Landlock domain'],
+  ];
+  let filtered: typeof bystander;
+
+  beforeAll(async () => {
+    filtered = await startSleeper('krgrun --home');
+  });
+  afterAll(() => shell(`kill ${filtered.pid}`));
+
+  test.each(RECORDED_SANDBOXES)('launches nothing under %s', async (_name, prefix, confinement) => {
+    const { stdout, stderr } = await shell(
+      `${joinCgroupOf(filtered.pid)}; exec ${prefix} krgrun --io-uring --node n2 echo escaped`,
+    );
+    expect({ stdout, stderr }).toEqual({ stdout: '', stderr: expect.stringContaining(confinement) });
+  });
+
+  test.each(RECORDED_SANDBOXES)('is not dumped under %s', async (_name, prefix, confinement) => {
+    const { run, pid } = await startSleeper(prefix);
+    await shell(joinCgroupOf(filtered.pid).replace('$$', String(pid)));
+    for (const command of [`migrate ${pid} n2`, `checkpoint ${pid}`])
+      expect((await shell(command)).stderr).toContain(confinement);
+    await shell(`kill ${pid}`);
+    expect(await run.result()).toMatchObject({ code: 143 });
+  });
+
+  test("does not pass its filter off as that of a guest's shim", async () => {
+    const { run, pid } = await startSleeper(`${AS_USER} krgrun --node n2`);
+    const { stdout, stderr } = await shell(
+      `set -e; cgroup=$(dirname $(grep -rl . --include=cgroup.procs ${CGROUPS}/krg/guests/${pid}.* | tail -1))
+      echo $$ >$cgroup/cgroup.procs; exec ${CONFINE} seccomp krgadm token create`,
+      'n2',
+    );
+    await shell(`kill ${pid}`);
+    await run.result();
+    expect({ stdout, stderr }).toEqual({ stdout: '', stderr: expect.stringContaining('a seccomp filter') });
+  });
+});
+
 test('counts subordinate UIDs as their owner, and runs nothing under them', async () => {
   await shell(`echo ${ATTACKER}:${FIRST_SUBORDINATE}:65536 >/etc/subuid`);
   // The agent rejects one of the 64 connections if the user has another one at that moment, so reconnect.

@@ -70,6 +70,8 @@ export interface DumpInputs {
   readonly usesInotify: boolean;
   /** True if the processes have the shim's seccomp filter. */
   readonly hasShimFilter: boolean;
+  /** Calls `foreignFilterReason` for the tree. */
+  readonly checkFilters: () => Promise<Refusal | undefined>;
   /**
    * The descriptors whose file locks migrate with the tree. `locks` lists further locks to write into the
    * images, such as those reported by the home node, and takes precedence over CRIU's own entries.
@@ -106,6 +108,7 @@ export async function runDump(
     foreignMountFiles,
     usesInotify,
     hasShimFilter,
+    checkFilters,
     transferredLocks,
     locks,
     procMemory,
@@ -115,8 +118,7 @@ export async function runDump(
 ): Promise<Refusal | undefined> {
   const { isOriginal, channels, processes, pid } = tree.record;
   const isGuest = root.kind === 'guest';
-  const obstacle =
-    delegatedFreezerReason(tree, criu.owner) ?? uncheckedChildReason(pid, tree.freezeCgroup, processes);
+  const obstacle = whyNotDumped(tree, criu.owner);
   if (obstacle !== undefined) return obstacle;
   const dumping = requestDump(frozen, criu, tree, {
     pid: isGuest ? root.pid : root.outerPid,
@@ -135,7 +137,8 @@ export async function runDump(
   const confined = dumpedLandlockReason(tree, root, criu.outsider, answers, waits);
   if (status !== 0)
     return dumpRefusal(pid, root.stat.comm, explainFailure(tree.directory, 'dump', status), confined);
-  if (confined !== undefined) return confined;
+  const confinement = confined ?? (await checkFilters());
+  if (confinement !== undefined) return confinement;
   writePrctlCalls(tree.directory, threadCalls, answers);
   if (isLazy) clearLazyFlags(tree.directory);
   clearForeignSessions(
@@ -166,6 +169,11 @@ export async function runDump(
   recordProcessFlags(tree, isGuest);
   rearmAllDueTimers(tree, isGuest);
   return rejection ?? imagesReason(tree, imageUser, waits.keys());
+}
+
+function whyNotDumped(tree: FrozenTree, owner: Owner): Refusal | undefined {
+  const { pid, processes } = tree.record;
+  return delegatedFreezerReason(tree, owner) ?? uncheckedChildReason(pid, tree.freezeCgroup, processes);
 }
 
 // A user's CRIU cannot read filters, and the target removes their placeholders.

@@ -5,8 +5,10 @@
 // program and has no race, but comes after the freeze. A probe before the freeze therefore covers the likely
 // cases: an unprivileged thread needs no_new_privs to enter a domain.
 //
-// krgrun's seccomp filter blocks Landlock, so a process with a filter needs no check. The preflight refuses all
-// other filters, except the shim's filter, which does not block Landlock and so does not count.
+// The preflight accepts a seccomp filter only if the process's cgroup records that filter as krgrun's, which blocks
+// Landlock. The record spares the probe before the freeze, but proves nothing, because a process with UID 0 can join
+// any cgroup. The dump therefore checks such a process for Landlock too, and `foreignFilterReason` reads the filter.
+// krg itself confines a tainted tree, and does so again after every restore.
 import { constants } from 'node:os';
 import type { Refusal } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
@@ -23,7 +25,7 @@ import {
   rememberLandlocked,
 } from '../../platform/native/confinement-probe';
 import { hasEnded } from '../preflight/tree-facts';
-import { countNotifyFilters } from '../trees/nested-trees';
+import { countNotifyFilters, enclosingGuestOf } from '../trees/nested-trees';
 import { mayBeInHeldCall } from './cut-calls';
 import type { FrozenTree } from './frozen-trees';
 import { recordRunningWait, type ThreadWait } from './thread-waits';
@@ -110,10 +112,39 @@ export function outsiderOf(
   agent: Pick<AgentContext, 'cgroups' | 'guests'>,
   root: NodeProcess,
 ): string | undefined {
-  const status = readStatusText(root.outerPid);
-  return allowsLandlock(status, notifyFiltersOf(agent, root)) && !isMappedId(root.uid)
-    ? credentialsIn(status)
-    : undefined;
+  return isTainted(agent, root) || isMappedId(root.uid)
+    ? undefined
+    : credentialsIn(readStatusText(root.outerPid));
+}
+
+/**
+ * Returns a refusal if a thread has a seccomp filter other than krgrun's and the shim's. Call after the dump, while
+ * the tree is still frozen, because the check stops each filtered thread.
+ */
+export async function foreignFilterReason(
+  agent: Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory'>,
+  root: NodeProcess,
+  processes: readonly NodeProcess[],
+): Promise<Refusal | undefined> {
+  const notifyFilters = notifyFiltersOf(agent, root);
+  const filtered = processes.filter(({ outerPid }) => countFilters(readStatusText(outerPid)) > notifyFilters);
+  if (filtered.length === 0 || isTainted(agent, root)) return undefined;
+  const found = await probeConfinement(
+    agent.nativeDirectory,
+    { outerPid: root.outerPid, startTicks: root.stat.startTicks },
+    notifyFilters > 0 ? 'guest-filter' : 'filter',
+    filtered.flatMap(({ outerPid }) => listTasks(outerPid)),
+  );
+  if ('confinement' in found && found.confinement === undefined) return undefined;
+  const ended = filtered.find(hasEnded);
+  if (ended !== undefined) return refusal('process-exited', { pid: ended.pid });
+  return 'error' in found
+    ? refusal('landlock-unknown', { pid: root.pid, error: found.error })
+    : refusal('seccomp-filter', { pid: root.pid });
+}
+
+function isTainted(agent: Pick<AgentContext, 'cgroups' | 'guests'>, root: NodeProcess): boolean {
+  return root.kind === 'guest' && enclosingGuestOf(agent, root)?.record.sandbox?.isConfined === true;
 }
 
 /**
@@ -165,11 +196,12 @@ function needsProbe(tid: number, notifyFilters: number, outsider: string | undef
   const status = readStatusText(tid) ?? '';
   const [own, rootPrefix] = [credentialsIn(status), '0:'];
   const isOtherRoot = own !== outsider && [own, outsider].every((text) => text?.startsWith(rootPrefix));
-  return allowsLandlock(status, notifyFilters) && (isOtherRoot || /^NoNewPrivs:\t1$/m.test(status));
+  return isOtherRoot || (countFilters(status) <= notifyFilters && /^NoNewPrivs:\t1$/m.test(status));
 }
 
-function allowsLandlock(status: string | undefined, notifyFilters: number): boolean {
-  return Number(/^Seccomp:\t[02]\nSeccomp_filters:\t(\d+)$/m.exec(status ?? '')?.[1]) <= notifyFilters;
+// Returns NaN for a process that has exited, or is in seccomp's strict mode.
+function countFilters(status: string | undefined): number {
+  return Number(/^Seccomp:\t[02]\nSeccomp_filters:\t(\d+)$/m.exec(status ?? '')?.[1]);
 }
 
 function notifyFiltersOf(agent: Pick<AgentContext, 'cgroups' | 'guests'>, root: NodeProcess): number {

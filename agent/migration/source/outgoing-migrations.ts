@@ -63,7 +63,7 @@ import { moveSocketFilesAside } from './socket-files';
 import { findSourceConflicts } from './source-conflicts';
 import { readSocketOptions } from '../common/socket-options';
 import { StepTimer } from '../../platform/daemon/step-timer';
-import { outsiderOf } from './hidden-confinement';
+import { foreignFilterReason, outsiderOf } from './hidden-confinement';
 import { readPrivilegedScheduling } from '../../platform/criu/thread-scheduling';
 import { clocksOf } from '../../platform/linux/proc/clocks';
 import { rootOf } from '../../platform/linux/proc/proc';
@@ -452,6 +452,7 @@ export class OutgoingMigrations {
       imageUser: withHomeIds(this.agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
       hasShimFilter: countNotifyFilters(this.agent, root.outerPid) > 0,
+      checkFilters: () => foreignFilterReason(this.agent, root, facts.processes),
       waits,
       isLazy: lazy.length > 0,
       areSameFiles,

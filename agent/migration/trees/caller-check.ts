@@ -127,7 +127,7 @@ export class CallerCheck {
     if (context === undefined || this.whyVisiblyConfined({ pid: tid, uid }, context, access) !== undefined)
       return true;
     const isRestricted = context.hasNoNewPrivs || this.hasAddedFilter(context);
-    return access !== 'list' && isRestricted && !this.hasVerifiedFilter(tid, context);
+    return access !== 'list' && isRestricted && !this.hasRecordedFilter(tid, context);
   }
 
   /** Decides for a thread that is accessing /run/krg/proc. `tid` is 0 outside the agent's PID namespace. */
@@ -186,9 +186,7 @@ export class CallerCheck {
     const checksFilter = access === 'control' && this.hasAddedFilter(context);
     const scope = !checksFilter ? 'landlock' : countNotifyFilters(this.agent, pid) > 0 ? 'guest' : 'all';
     const results = await Promise.all([
-      ...(this.hasVerifiedFilter(pid, context)
-        ? []
-        : [probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks, procInode }, scope)]),
+      probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks, procInode }, scope),
       ...(access === 'control' ? [probeCgroup(this.agent, pid)] : []),
     ]);
     return firstRefusal(results);
@@ -199,8 +197,9 @@ export class CallerCheck {
   }
 
   // The agent records krgrun's filter only for a process that passed this check, and the filter keeps the
-  // process and its descendants from entering a Landlock domain afterwards.
-  private hasVerifiedFilter(pid: number, { seccompFilters }: SecurityContext): boolean {
+  // process and its descendants from entering a Landlock domain afterwards. The record is only a hint, because a
+  // process with UID 0 can join any cgroup, and must never replace a probe that is possible.
+  private hasRecordedFilter(pid: number, { seccompFilters }: SecurityContext): boolean {
     const { cgroups } = this.agent;
     return seccompFilters === 1 && decodeSets(cgroups.recordAt(cgroups.pathOf(pid)))?.filtered === true;
   }

@@ -5,6 +5,7 @@ import { isGuestRangePid } from '../../../proto/pid';
 import type { AgentContext } from '../../context';
 import type { Guest } from './guest';
 import type { EnclosingGuest } from './guests';
+import { readStatus } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 
 type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid' | 'kind'>;
@@ -69,5 +70,7 @@ export function countNotifyFilters(
   outerPid: number,
 ): number {
   const record = agent.guests.ofCgroup(agent.cgroups.nameOf(outerPid))?.record;
-  return record?.hasKillFilter === true || record?.hasShimFilter === true ? 1 : 0;
+  if (record?.hasKillFilter !== true && record?.hasShimFilter !== true) return 0;
+  // A local process with UID 0 can join a guest's cgroup, but not the guests' PID namespace.
+  return readStatus(outerPid)?.nsPids.length === 1 ? 0 : 1;
 }

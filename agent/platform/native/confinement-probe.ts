@@ -52,12 +52,13 @@ export function rememberLandlocked({ outerPid, startTicks }: ProcessIdentity): v
  * time, because a thread can have only one tracer.
  *
  * @param scope `all` also requires that krgrun's filter is the only seccomp filter. `guest` does the
- *   same for a process that also has the filter for kill(2).
+ *   same for a process that also has the filter for kill(2). `filter` and `guest-filter` skip the check for
+ *   Landlock, and accept frozen threads of several processes.
  */
 export async function probeConfinement(
   nativeDirectory: string,
   process: ProcessIdentity,
-  scope: 'landlock' | 'all' | 'guest',
+  scope: 'landlock' | 'all' | 'guest' | 'filter' | 'guest-filter',
   tids: readonly number[] = [process.outerPid],
 ): Promise<ProbeResult> {
   const { outerPid, startTicks, procInode } = process;
