@@ -455,7 +455,8 @@ describe("a confined process that has joined a cgroup of krg's", () => {
   });
 
   test.each(RECORDED_SANDBOXES)('is not dumped under %s', async (_name, prefix, confinement) => {
-    const { run, pid } = await startSleeper(prefix);
+    // The sleeper is a child, because the agent remembers the domain of the process that ran krgrun.
+    const { run, pid } = await startSleeper(`${prefix} sh -c '"$@"; exit $?' sh`);
     await shell(joinCgroupOf(filtered.pid).replace('$$', String(pid)));
     for (const command of [`migrate ${pid} n2`, `checkpoint ${pid}`])
       expect((await shell(command)).stderr).toContain(confinement);
