@@ -7,6 +7,8 @@ import { NO_INSPECTOR_FLAG } from '../../../proto/inspector-signal';
  *   generation from growing to tens of megabytes between collections. With only 1 MiB, the collections during a
  *   migration prolong its downtime.
  * - Collecting such a small heap needs no helper threads, each of which would have to be woken.
+ * - A garbage collection waits for V8's compiler threads, which lack the main thread's real-time policy
+ *   (agent-priority.ts). On an overloaded node, that wait has stalled the agent for 25 s.
  * - The old-space limit is far above any observed need. An agent that reaches the limit has a leak, so the
  *   agent should crash and be restarted.
  *
@@ -16,6 +18,7 @@ export const NODE_FLAGS: readonly string[] = [
   '--max-semi-space-size=4',
   '--max-old-space-size=512',
   '--single-threaded-gc',
+  '--no-concurrent-recompilation',
   NO_INSPECTOR_FLAG,
 ];
 
