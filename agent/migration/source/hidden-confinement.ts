@@ -24,6 +24,7 @@ import {
   probeConfinement,
   rememberLandlocked,
 } from '../../platform/native/confinement-probe';
+import { mainThreadReason } from '../preflight/process-limits';
 import { hasEnded } from '../preflight/tree-facts';
 import { countNotifyFilters, enclosingGuestOf } from '../trees/nested-trees';
 import { mayBeInHeldCall } from './cut-calls';
@@ -38,7 +39,11 @@ type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory' 
  * @throws {RefusalError} if a cgroup restricts a process, or cannot be probed
  */
 export async function checkCgroups(agent: Dependencies, root: NodeProcess): Promise<void> {
-  for (const process of agent.table.treeOf(root)) {
+  const processes = agent.table.treeOf(root);
+  // `processes` omits such a process, which execve(2) can revive before the freeze.
+  const withoutMainThread = mainThreadReason(processes, agent.table);
+  if (withoutMainThread !== undefined) throw new RefusalError(withoutMainThread);
+  for (const process of processes) {
     const { pid, outerPid } = process;
     const found = await probeCgroup(agent, outerPid);
     if ('error' in found && !hasEnded(process))
@@ -68,8 +73,7 @@ export async function checkForLandlock(agent: Dependencies, root: NodeProcess): 
     if (tids.length === 0) continue;
     // A call that waits for a recall ends only with the freeze, so the thread cannot stop for a probe.
     if (mayBeInHeldCall(process) && isCoveredByDump(process, outsider)) continue;
-    await probeThreads(agent, process, tids);
-    probed.add(keyOf(process));
+    if (await probeThreads(agent, process, tids)) probed.add(keyOf(process));
   }
   return () => {
     const finalOutsider = outsiderOf(agent, root);
@@ -93,15 +97,18 @@ function isCoveredByDump({ outerPid }: NodeProcess, outsider: string | undefined
   return listTasks(outerPid).length === 1 && credentialsIn(readStatusText(outerPid)) === outsider;
 }
 
-async function probeThreads(agent: Dependencies, process: NodeProcess, tids: number[]): Promise<void> {
+// Returns false if the process seems to have exited. That is no verdict: a process whose main thread has exited
+// looks the same, and comes back to life when another thread calls execve(2).
+async function probeThreads(agent: Dependencies, process: NodeProcess, tids: number[]): Promise<boolean> {
   const { pid, outerPid, stat } = process;
   for (const tid of tids) recordRunningWait(agent.sleepTimes, outerPid, tid);
   const identity = { outerPid, startTicks: stat.startTicks };
   const found = await probeConfinement(agent.nativeDirectory, identity, 'landlock', tids);
-  if (hasEnded(process)) return;
+  if (hasEnded(process)) return false;
   if ('error' in found) throw new RefusalError(refusal('landlock-unknown', { pid, error: found.error }));
   if (found.confinement !== undefined)
     throw new RefusalError(refusal('process-confined', { pid, confinement: found.confinement }));
+  return true;
 }
 
 /**
