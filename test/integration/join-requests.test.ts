@@ -391,3 +391,25 @@ test('gives each waiting request a unique code, and lets no address crowd out th
   expect(list.add({ address: 'newer' })).toBeUndefined();
   expect(list.all).toHaveLength(60);
 });
+
+test("reserves an ended request's code for 15 minutes, and limits the reservations of an address", () => {
+  let [counter, nowMs] = [0, 0];
+  const list = new WaitingList<{ address: string }>(
+    () => counter++,
+    () => nowMs,
+  );
+  const drawFrom = (address: string): string | undefined => {
+    const machine = { address };
+    counter = 0; // the generator always offers the victim's code first
+    const slot = list.add(machine);
+    list.remove(machine);
+    return slot?.approvalCode;
+  };
+  expect(drawFrom('victim')).toBe('0000');
+  const drawn = Array.from({ length: 101 }, () => drawFrom('attacker'));
+  expect(drawn).not.toContain('0000');
+  expect(drawn.indexOf(undefined)).toBe(100);
+  expect(drawFrom('bystander')).toBe('0101');
+  nowMs += 15 * 60_000;
+  expect(drawFrom('attacker')).toBe('0000');
+});
