@@ -44,7 +44,7 @@ function freeze(
   } = {},
 ): Promise<void> {
   const root = { pid: 65_602, outerPid: process.pid, stat: { startTicks, comm: 'parent' } } as NodeProcess;
-  const table = { refreshChanged: () => undefined, treeOf: members };
+  const table = { refreshChanged: () => undefined, treeOf: members, all: () => [] };
   const agent = {
     table,
     guests: new Map(),
