@@ -392,9 +392,9 @@ export const CLUSTER_REFUSALS = {
   },
   'join-queue-full': {
     kind: 'busy',
-    message: () => 'too many join requests are pending',
-    summary: 'The queue of pending join requests is full.',
-    remedy: 'Try again after some requests have been approved or denied.',
+    message: () => 'too many join requests are pending or have just ended',
+    summary: 'The queue of join requests is full, or no approval code is free.',
+    remedy: 'Approve or deny some requests, or try again in 15 minutes.',
   },
   'too-many-join-requests': {
     kind: 'busy',

@@ -47,7 +47,8 @@ test('admits a machine when root approves its code, despite a flood of other req
   expect(JSON.parse(replies)).toEqual({
     [refusal('invalid-node-name', { name: JSON.stringify('\u001b[2J\u001b]0;root\u0007 PC-Teacher') })
       .message]: 1,
-    [refusal('too-many-join-requests').message]: 196,
+    [refusal('too-many-join-requests').message]: 100,
+    [refusal('join-queue-full').message]: 96, // the address has reserved its share of the codes
   });
   const [first, ...others] = await list();
   flood.stdin.end(); // the flooding client now goes silent
