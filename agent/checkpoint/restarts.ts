@@ -62,7 +62,7 @@ import { formatScheduling } from '../platform/criu/thread-scheduling';
 import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../platform/criu/unprivileged-images';
 import { KeyedMutex } from '../platform/daemon/keyed-mutex';
 import { allowsFailover } from '../platform/daemon/record-store';
-import { offsetsFrom } from '../platform/linux/proc/clocks';
+import { restartOffsets } from '../platform/linux/proc/clocks';
 import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
 import { readStat } from '../platform/linux/proc/proc';
 import { anyUserRef, hasPid } from '../platform/linux/proc/process-ref';
@@ -385,7 +385,7 @@ export class Restarts {
 function ownerArguments(owner: Owner, manifest: Manifest): string[] {
   const { clocks, ledTerminal, capabilities, hardLimits, scheduling } = manifest;
   return [
-    ...ownerPlanLines(owner, { clockOffsets: offsetsFrom(clocks), hardLimits, capabilities }),
+    ...ownerPlanLines(owner, { clockOffsets: restartOffsets(clocks), hardLimits, capabilities }),
     ...(owner.kind === 'user' && ledTerminal ? ['leader=1'] : []),
     ...formatScheduling(scheduling).map((thread) => `sched=${thread}`),
   ];

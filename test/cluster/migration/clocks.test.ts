@@ -1,5 +1,6 @@
 // Tests migration between nodes that booted at different times, and whose monotonic clocks therefore differ.
 // A migrated program must see continuous clocks, and its timers must fire on time.
+import { asUser, startAsUser } from '../../helpers/attacker';
 import { startLab, type Lab } from '../../helpers/lab';
 import {
   compileFixture,
@@ -78,3 +79,28 @@ test('reports the true age of a process on a node with a different uptime', asyn
   running.stdin.end();
   expect((await running.result()).code).toBe(0);
 });
+
+// sudo computes the age of a ticket from CLOCK_BOOTTIME, so a rewound clock would revive an expired ticket.
+test.each(['n1', 'n3'])(
+  "adds the time since the checkpoint to CLOCK_BOOTTIME, but not to CLOCK_MONOTONIC, in a user's restart on %s",
+  async (node) => {
+    const pauseS = 2;
+    const program = `
+import os, time
+def read_clocks(): return time.clock_gettime(time.CLOCK_BOOTTIME), time.monotonic(), time.time()
+before = read_clocks()
+print(os.getpid())
+while not os.path.exists("/tmp/restarted"): time.sleep(0.01)
+print(*(now - earlier for now, earlier in zip(read_clocks(), before)))`;
+    const running = startAsUser(lab, node, `exec /usr/bin/python3 -uSc '${program}'`);
+    const [, pid = ''] = await running.waitForOutput(/^(\d+)$/m);
+    expect(await asUser(lab, node, `checkpoint --kill ${pid}`)).toMatchObject({ code: 0 });
+    await running.result();
+    const { stdout } = await asUser(lab, node, `sleep ${pauseS}; touch /tmp/restarted; restart ${pid}`);
+    const [boottimeS = NaN, monotonicS = NaN, realS = NaN] = stdout.split(' ').map(Number);
+    expect(realS - boottimeS).toBeLessThan(pauseS / 2);
+    expect(boottimeS - realS).toBeLessThan(OFFSET_S / 2);
+    expect(monotonicS).toBeGreaterThan(0);
+    expect(realS - monotonicS).toBeGreaterThan(pauseS / 2);
+  },
+);

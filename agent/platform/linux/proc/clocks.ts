@@ -39,6 +39,16 @@ export function offsetsFrom(clocks: ClocksUs): ClocksUs {
   return addClocks(clocks, kernelClocks(), -1);
 }
 
+/**
+ * Returns the offsets for a restart from a checkpoint that recorded `clocks`. As after a suspend,
+ * CLOCK_MONOTONIC continues from the recorded value, but CLOCK_BOOTTIME is never behind this node's clock.
+ * Setuid programs trust CLOCK_BOOTTIME: with a rewound clock, sudo would accept an expired ticket.
+ */
+export function restartOffsets(clocks: ClocksUs): ClocksUs {
+  const boottimeUs = Math.max(clocks.boottimeUs, clocksOf(process.pid).boottimeUs);
+  return offsetsFrom({ ...clocks, boottimeUs });
+}
+
 /** Returns `offsets`, unless either of its clocks would be behind `other`. In that case, returns `other`. */
 export function laterOffsets(offsets: ClocksUs, other: ClocksUs): ClocksUs {
   const isBehind = offsets.monotonicUs < other.monotonicUs || offsets.boottimeUs < other.boottimeUs;
