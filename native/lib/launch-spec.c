@@ -3,6 +3,7 @@
 
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
+#include "lib/login-uid.h"
 #include "lib/prctl-options.h"
 #include "lib/seccomp-filter.h"
 #include "lib/text-files.h"
@@ -196,6 +197,12 @@ static bool apply_capabilities(const CapabilityMasks *masks) {
             prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, number, 0, 0) != 0)
             return fail("cannot set the ambient capabilities: %s", strerror(errno));
     return true;
+}
+
+bool apply_login_uid(const LaunchCredentials *credentials, uint32_t mapped_uid) {
+    const uint32_t uid = credentials->has_login_uid ? credentials->login_uid : credentials->uids->real;
+    return set_login_uid(mapped_uid != 0 ? mapped_uid : uid) ||
+           fail("cannot set the login UID: %s", strerror(errno));
 }
 
 bool apply_credentials(const LaunchCredentials *credentials) {

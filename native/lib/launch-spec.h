@@ -17,6 +17,12 @@ enum { MAX_LAUNCH_DESCRIPTORS = 1024 };
 bool apply_privileged_resources(const ResourceSettings *resources);
 
 /*
+ * As root, and before entering a sandbox: sets the login UID (lib/login-uid.h). A `mapped_uid` other than 0
+ * takes precedence, because a mapped user's own IDs belong to other accounts on this node.
+ */
+bool apply_login_uid(const LaunchCredentials *credentials, uint32_t mapped_uid);
+
+/*
  * Leaves the agent's session keyring, installs the seccomp filter if requested, and sets the final user,
  * groups and capabilities. Must be the last step that needs privileges.
  */

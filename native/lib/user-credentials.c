@@ -7,6 +7,7 @@
 #include "lib/confine-guest.h"
 #include "lib/criu-guard.h"
 #include "lib/linux-calls.h"
+#include "lib/login-uid.h"
 #include "lib/sandbox.h"
 #include "lib/seccomp-filter.h"
 #include "lib/text-files.h"
@@ -309,10 +310,13 @@ const char *guard_user_restore(const struct criu_context *criu, int timeout_ms) 
  * Performs the steps that need root, before switching to the user. Returns NULL, or a description of the
  * failed step.
  */
-static const char *prepare_user(const struct criu_context *criu) {
+static const char *prepare_user(const struct criu_context *criu, uid_t uid) {
     set_criu_environment();
-    /* Unset the login UID, which an unprivileged CRIU can set only once. The file may not exist. */
-    write_text("/proc/self/loginuid", "4294967295");
+    long login_uid = uid;
+    errno = EINVAL;
+    if ((criu->login_uid != NULL && !parse_number(criu->login_uid, 0, UINT32_MAX, &login_uid)) ||
+        !set_login_uid((uint32_t)login_uid))
+        return "cannot set the login UID";
     set_limits(criu->hard_limits);
     setpriority(PRIO_PROCESS, 0, 0); /* an unprivileged CRIU cannot lower the nice value */
     if (criu->is_confined) return install_confinement_filter() ? NULL : "cannot install the seccomp filter";
@@ -338,7 +342,7 @@ const char *become_criu_owner(const struct criu_context *criu) {
     if (criu->is_root) return NULL;
     if (criu->user == NULL || !parse_user_credentials(criu->user, &credentials))
         return "invalid user credentials";
-    const char *problem = prepare_user(criu);
+    const char *problem = prepare_user(criu, credentials.uid);
     if (problem != NULL) return problem;
     if (credentials.no_new_privs && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
         return "cannot set no_new_privs";

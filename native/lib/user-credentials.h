@@ -60,6 +60,7 @@ struct criu_context {
     /* The program's hard limits, for parse_hard_limits() (lib/criu-guard.h); required for a user's restore.
      */
     const char *hard_limits;
+    const char *login_uid; /* for set_login_uid(), in decimal; NULL for the user's UID. Ignored for root. */
     const char *clocks_of; /* for a dump: the PID for join_time_namespace(), or NULL */
     /* Install krgrun's filter (lib/seccomp-filter.h), which an unprivileged CRIU cannot restore. */
     bool seccomp_filter;

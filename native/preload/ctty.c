@@ -21,6 +21,7 @@
 #include <asm/ioctls.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/memfd.h>
 #include <linux/sched.h>
 #include <linux/userfaultfd.h>
 #include <linux/wait.h>
@@ -159,6 +160,8 @@ static long copy_master(long holder, long holder_fd, int flags) {
 }
 
 static long open_at(int directory, const char *path, int flags, long mode) {
+    if (is_user_setting_login_uid(directory, path, flags))
+        return preload_syscall(SYS_memfd_create, (long)"discarded", MFD_CLOEXEC, 0, 0);
     long holder;
     long master = is_ptmx(path) && (flags & O_PATH) == 0 ? next_master(&holder) : -1;
     if (master >= 0) return copy_master(holder, master, flags);

@@ -19,12 +19,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/ioctl.h>
+#include <linux/magic.h>
 #include <linux/prctl.h>
 #include <linux/userfaultfd.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <time.h>
 
@@ -42,6 +44,16 @@ enum { PAGE = 4096, RETRY_NS = 20000, MAX_RETRIES = 100000 };
 
 static bool uses_postcopy;
 static int pending_uffd = -1; /* userfaultfd on which krg-pages has yet to call UFFDIO_API */
+
+bool is_user_setting_login_uid(int directory, const char *path, int flags) {
+    static const char NAME[] = "loginuid";
+    struct statfs system;
+    for (size_t i = 0; i < sizeof NAME; i++)
+        if (path[i] != NAME[i]) return false;
+    return (flags & O_ACCMODE) != O_RDONLY && preload_syscall(SYS_getuid, 0, 0, 0, 0) != 0 &&
+           preload_syscall(SYS_fstatfs, directory, (long)&system, 0, 0) == 0 &&
+           system.f_type == PROC_SUPER_MAGIC;
+}
 
 /*
  * Returns the number in an environment variable that the shim has set, or -1 if the variable is unset, as

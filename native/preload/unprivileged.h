@@ -4,6 +4,13 @@
  * result in another way, or with root's help.
  */
 #pragma once
+#include <stdbool.h>
+
+/*
+ * Whether a user's CRIU opens its /proc/PID/loginuid for writing. Root has already set the program's login
+ * UID (lib/login-uid.h), and the kernel would reject every further write.
+ */
+bool is_user_setting_login_uid(int directory, const char *path, int flags);
 
 /*
  * Fallback for an open that failed with EACCES, for a file that the dumped program had open. Returns a

@@ -6,8 +6,8 @@
  *
  *   krg-restart ask PID VERSION
  *   krg-restart [caller=FD from=PATH] pid=N images=DIR [cgroup=PATH] preload=LIBRARY
- *       (user=root | user=UID:GID:BOUNDING:GROUPS clocks=US:US limits=LIMIT,... [filter=1]) [leader=1]
- *       [sched=TID:NICE:POLICY:PRIORITY:OOM]... [stream=FD:KIND:DIRECTION:ORIGINAL_FD]...
+ *       (user=root | user=UID:GID:BOUNDING:GROUPS clocks=US:US limits=LIMIT,... [login=UID] [filter=1])
+ *       [leader=1] [sched=TID:NICE:POLICY:PRIORITY:OOM]... [stream=FD:KIND:DIRECTION:ORIGINAL_FD]...
  *       [root-opened=FILE]... [directory=FD] [lost=PID:FD]... [report=FD] [mark=PATH]
  *       [truncate=INODE:SIZE:SINCE:FILE]... [copies=DIR rollback=SINCE:FILE...]
  *       [pids=HIGHEST:USUAL] request=HEX -- CRIU [ARGS...]
@@ -171,6 +171,7 @@ static void read_plan(struct plan *plan, char **next) {
         else if ((value = value_of(*next, "user")) != NULL) set_criu_owner(&plan->user, value);
         else if ((value = value_of(*next, "limits")) != NULL) plan->user.hard_limits = value;
         else if ((value = value_of(*next, "clocks")) != NULL) plan->user.clock_offsets = value;
+        else if ((value = value_of(*next, "login")) != NULL) plan->user.login_uid = value;
         else if (value_of(*next, "filter") != NULL) plan->user.seccomp_filter = true;
         else if ((value = value_of(*next, "preload")) != NULL) plan->preload = value;
         else if (value_of(*next, "leader") != NULL) plan->leader = true;

@@ -57,7 +57,7 @@ int main(int argc, char **argv) {
     /* The guards count against the limits of the task's cgroup. */
     for (int fd = STDOUT_FILENO; fd < FIRST_UNUSED_FD; fd++) interpose_socket_guard(fd, argv);
     if (!apply_privileged_resources(request->resources) || !apply_limits(request->resources) ||
-        !apply_credentials(request->credentials))
+        !apply_login_uid(request->credentials, 0) || !apply_credentials(request->credentials))
         die(EXIT_REFUSED, "%s", failure());
     if (chdir("/") != 0) die(EXIT_REFUSED, "cannot enter /: %m");
     if (request->has_umask) umask(request->umask & 0777);

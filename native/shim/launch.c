@@ -92,7 +92,8 @@ static bool become_user(const struct plan *plan, const struct ends *ends, int so
     if (plan->notify_filter != NULL && !install_notify_filter(plan->notify_filter))
         return fail("cannot install the guest's seccomp filter: %s", strerror(errno));
     return enter_cgroup(plan) && apply_leadership(plan->privileged->role, ends) &&
-           apply_privileged_resources(plan->privileged->resources) && enter_planned_sandbox(plan) &&
+           apply_privileged_resources(plan->privileged->resources) &&
+           apply_login_uid(plan->privileged->credentials, plan->mapped_uid) && enter_planned_sandbox(plan) &&
            apply_credentials(plan->privileged->credentials);
 }
 

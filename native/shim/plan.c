@@ -80,6 +80,7 @@ static bool read_criu_plan(struct plan *plan, const CriuPlan *criu) {
     plan->criu.images_dir = criu->images;
     plan->criu.clock_offsets = criu->clocks;
     plan->criu.hard_limits = criu->limits;
+    plan->criu.login_uid = criu->login;
     plan->criu.seccomp_filter = criu->filter;
     plan->log = criu->log;
     plan->preload = criu->preload;

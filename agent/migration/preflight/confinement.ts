@@ -5,6 +5,7 @@
 import { refusal, type Refusal } from '../../../proto/errors';
 import {
   isNonDumpable,
+  readLoginUid,
   readProcLink,
   readStatusText,
   readThreadStatuses,
@@ -55,11 +56,14 @@ export function namelessMappingReason({ uid }: NodeProcess, maps: readonly ProcM
   return nameless && refusal('mapped-guest-memory', { path: nameless.path });
 }
 
-function userOfThreads([root]: readonly NodeProcess[], statuses: readonly string[]): TreeUser {
-  const found = treeUser(statuses);
+function userOfThreads(processes: readonly NodeProcess[], statuses: readonly string[]): TreeUser {
+  const found = treeUser(
+    statuses,
+    processes.map(({ outerPid }) => readLoginUid(outerPid)),
+  );
   return statuses.length > 0
     ? found
-    : { ...found, reason: refusal('process-exited', { pid: root?.pid ?? 0 }) };
+    : { ...found, reason: refusal('process-exited', { pid: processes[0]?.pid ?? 0 }) };
 }
 
 /**

@@ -59,13 +59,15 @@ export interface InheritedState {
 export function ownerSettings(
   owner: Owner,
   { clockOffsets, hardLimits, capabilities }: InheritedState,
-): Pick<CriuPlan, 'user' | 'clocks' | 'limits' | 'filter'> {
+): Pick<CriuPlan, 'user' | 'clocks' | 'limits' | 'login' | 'filter'> {
   const user = formatOwner(owner);
   if (owner.kind === 'root') return { user };
+  const { loginUid } = owner.credentials;
   return {
     user,
     clocks: `${clockOffsets.monotonicUs}:${clockOffsets.boottimeUs}`,
     limits: hardLimits.join(','),
+    ...(loginUid === undefined ? {} : { login: String(loginUid) }),
     ...(decodeSets(capabilities)?.filtered === true ? { filter: true } : {}),
   };
 }

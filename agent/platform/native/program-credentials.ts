@@ -54,12 +54,15 @@ export function withKernelCredentials(
 }
 
 /**
- * Returns the users, groups and capabilities of a process. Returns a refusal if the process has more privileges
+ * Returns the users, groups, login UID and capabilities of a process. Returns a refusal if the process has more privileges
  * than `caller`, the peer that opened the connection.
  */
-export function kernelCredentials({ status }: ProcessSnapshot, caller: Caller): Result<LaunchCredentials> {
+export function kernelCredentials(
+  { status, loginUid }: ProcessSnapshot,
+  caller: Caller,
+): Result<LaunchCredentials> {
   const mismatch = callerMismatchReason(status, caller);
-  return mismatch === undefined ? ok(parseCredentials(status)) : refused(mismatch);
+  return mismatch === undefined ? ok({ ...parseCredentials(status), loginUid }) : refused(mismatch);
 }
 
 /**

@@ -21,7 +21,8 @@ import {
   isNonDumpable,
   readCgroupPath,
   readFileCredentials,
-  readLoginUser,
+  NO_USER,
+  readLoginUid,
   readUptimeMs,
   TICK_MS,
 } from '../../platform/linux/proc/proc';
@@ -163,7 +164,7 @@ function readProgramTraits(process: NodeProcess, tree: readonly NodeProcess[]): 
     descendants: tree.filter((treeProcess) => treeProcess !== process).map(readInteractiveTraits),
     uid,
     cgroup: readCgroupPath(outerPid) ?? '',
-    hasLoginUid: readLoginUser(outerPid) !== undefined,
+    hasLoginUid: (readLoginUid(outerPid) ?? NO_USER) !== NO_USER,
     hasTerminal: stat.ttyNr !== 0,
     cpuMs,
     busyMs: Math.max(cpuMs, sum('cpuNs')) + sum('waitNs'),

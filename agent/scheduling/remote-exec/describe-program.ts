@@ -148,9 +148,9 @@ function listReopenedFiles(
 }
 
 function readCallerUser({ pid, outerPid }: NodeProcess, caller: Caller): Result<LaunchFacts['user']> {
-  const status = readProcessSnapshot(outerPid)?.status;
+  const { status, loginUid } = readProcessSnapshot(outerPid) ?? {};
   if (status === undefined) return refuse('launch-canceled', { pid });
-  const { user } = treeUser([status]);
+  const { user } = treeUser([status], [loginUid]);
   const obstacle =
     callerMismatchReason(status, caller) ?? (user === 'root' ? undefined : subordinateGroupReason(user));
   return obstacle === undefined ? ok(user) : refused(obstacle);

@@ -29,16 +29,30 @@ export interface TreeUser {
   readonly reason?: Refusal;
 }
 
-/** Determines the user of a process tree from the /proc/PID/status texts of its processes. */
-export function treeUser(statuses: readonly string[]): TreeUser {
+/**
+ * Determines the user of a process tree from the /proc/PID/status texts of its processes.
+ *
+ * @param loginUids the login UIDs of the processes. Without any, a restore or launch uses the user's UID.
+ */
+export function treeUser(
+  statuses: readonly string[],
+  loginUids: readonly (number | undefined)[] = [],
+): TreeUser {
   if (statuses.length > 0 && statuses.every((status) => statusNumbers(status, 'Uid')[0] === 0))
     return { user: 'root' };
   const [user, ...others] = statuses.map(credentialsOf);
-  if (user === undefined || others.some((other) => JSON.stringify(other) !== JSON.stringify(user)))
+  const [loginUid = user?.uid, ...otherLoginUids] = new Set(loginUids.filter((uid) => uid !== undefined));
+  if (
+    user === undefined ||
+    otherLoginUids.length > 0 ||
+    others.some((other) => JSON.stringify(other) !== JSON.stringify(user))
+  )
     return { user: NOBODY, reason: refusal('mixed-credentials') };
   if (statuses.some(hasCapabilities)) return { user, reason: refusal('extra-linux-capabilities') };
   const noNewPrivs = statuses.every((status) => statusField(status, 'NoNewPrivs') === '1');
-  return { user: noNewPrivs ? { ...user, noNewPrivs } : user };
+  return {
+    user: { ...user, ...(noNewPrivs ? { noNewPrivs } : {}), ...(loginUid === user.uid ? {} : { loginUid }) },
+  };
 }
 
 /** Converts the `user` that this node has read from its own kernel. Use `ownerOf` for any other source. */

@@ -158,7 +158,8 @@ export const MAX_WATCHED = 32;
 export const TICK_MS = 10;
 const PAGE_BYTES = 4096;
 const NOBODY = 65_534;
-const NO_USER = 0xffff_ffff;
+/** The UID -1, which as a login UID means that the process has none. */
+export const NO_USER = 0xffff_ffff;
 const uptime = new OpenProcFile('/proc/uptime');
 
 /** Keeps the first process of each process group, and drops processes that have exited. */
@@ -297,10 +298,12 @@ export function readFileCredentials(pid: number): { uid: number; gid: number; gr
   return { uid: numbers('Uid')[3] ?? NOBODY, gid: numbers('Gid')[3] ?? NOBODY, groups: numbers('Groups') };
 }
 
-/** Returns the audit login UID of a process, or undefined if there is none, as for a system service. */
-export function readLoginUser(pid: number): number | undefined {
-  const uid = Number(attempt(() => readProcFile(`/proc/${pid}/loginuid`)) ?? NO_USER);
-  return uid === NO_USER ? undefined : uid;
+/**
+ * Returns the audit login UID of a process, which is NO_USER for a system service. Returns undefined if the
+ * process has exited, or if the kernel has no login UIDs.
+ */
+export function readLoginUid(pid: number): number | undefined {
+  return attempt(() => Number(readProcFile(`/proc/${pid}/loginuid`)));
 }
 
 /**

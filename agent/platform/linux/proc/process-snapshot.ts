@@ -2,7 +2,7 @@
 // uses this snapshot to start a program on another node with the same settings as the requesting process.
 import { readFileSync } from 'node:fs';
 import { readLockedFile, readStatusFile } from './exec-locked-entries';
-import { attempt, readProcLink } from './proc';
+import { attempt, readLoginUid, readProcLink } from './proc';
 
 /** The raw texts of files in /proc/PID. `cwd` is the unmodified link target, and can end in " (deleted)". */
 export interface ProcessSnapshot {
@@ -10,6 +10,8 @@ export interface ProcessSnapshot {
   readonly limits: string;
   readonly oomScoreAdj: string;
   readonly cwd: string;
+  /** Undefined if the kernel has no login UIDs. */
+  readonly loginUid?: number | undefined;
   /**
    * Read last. If the status shows that the process still has only its user's credentials, the same was true
    * when the other files were read.
@@ -30,6 +32,7 @@ export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
     limits: read('limits'),
     oomScoreAdj: read('oom_score_adj').trim(),
     cwd: readProcLink(pid, 'cwd') ?? '/',
+    loginUid: readLoginUid(pid),
     status: readStatusFile(`/proc/${pid}`),
   }));
   // Checked last, because a process cannot return to the agent's user namespace.
