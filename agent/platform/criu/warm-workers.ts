@@ -119,17 +119,18 @@ export class WarmWorkers {
 
   /**
    * Returns the path of the skip file, which lists the memory ranges that krg-skip.so hides from the dump of
-   * the tree. For callers that write the file themselves.
+   * the tree. Creates the file's directory, for callers that write the file themselves.
    */
   skipFilePath(pid: number): string {
-    return skipFileOf(this.context.config.paths.run, pid);
+    const file = skipFileOf(this.context.config.paths.run, pid);
+    mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+    return file;
   }
 
   private start(root: NodeProcess, owner: Owner, sandbox: SandboxDumpOptions | undefined): CriuWorker {
     const [pid, isGuest] = [root.pid, root.kind === 'guest'];
     const { nativeDirectory, failpoints, config } = this.context;
-    const file = skipFileOf(config.paths.run, pid);
-    mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+    const file = this.skipFilePath(pid);
     removeSkipFiles(file); // left over if an agent was killed during a dump
     return new CriuWorker({
       owner,
