@@ -142,7 +142,7 @@ static void confine(struct worker *worker, struct criu_context *criu) {
     static char path[32];
     if (!criu->is_root && !parse_user_credentials(criu->user, &owner)) die(EXIT_USAGE, "invalid --user");
     if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) die(EXIT_REFUSED, "cannot become a subreaper: %m");
-    worker->scratch = create_scratch(owner.uid, owner.gid);
+    worker->scratch = create_scratch(owner.uid, owner.gid, criu->sandbox_holder != NULL);
     if (worker->scratch < 0) die(EXIT_REFUSED, "%s", failure());
     snprintf(path, sizeof path, "/proc/self/fd/%d", worker->scratch);
     criu->images_dir = path;

@@ -18,7 +18,8 @@
 #include <unistd.h>
 
 enum { CHUNK_BYTES = 1 << 20 };
-enum { MAX_NAME_LENGTH = 48 }; /* below MAX_NAME_BYTES of krg-pages, which sends the images */
+enum { SCRATCH_BYTES = 1 << 30 }; /* for deleted files, and all images except the memory */
+enum { MAX_NAME_LENGTH = 48 };    /* below MAX_NAME_BYTES of krg-pages, which sends the images */
 
 /* Root's CRIU caches its kernel probe results in /run. An unprivileged CRIU cannot probe the kernel. */
 static const char KERNEL_CACHE[] = "criu.kdat", KERNEL_CACHE_PATH[] = "/run/criu.kdat";
@@ -42,9 +43,9 @@ static int copy_to_new_file(int from, off_t size, int directory, const char *nam
     return -1;
 }
 
-int create_scratch(uid_t uid, gid_t gid) {
+int create_scratch(uid_t uid, gid_t gid, bool holds_memory) {
     struct stat status;
-    int scratch = create_detached_tmpfs(uid, gid);
+    int scratch = create_detached_tmpfs(uid, gid, holds_memory ? 0 : SCRATCH_BYTES);
     if (scratch < 0) {
         fail("cannot create a tmpfs for the images: %m");
         return -1;

@@ -9,9 +9,10 @@
 
 /*
  * Creates the scratch directory as a private tmpfs that contains only a copy of root's kernel feature cache.
+ * No user's memory limit covers the tmpfs, so its size is limited unless it must hold the tree's memory.
  * Returns an O_PATH descriptor, or -1 after fail().
  */
-int create_scratch(uid_t uid, gid_t gid);
+int create_scratch(uid_t uid, gid_t gid, bool holds_memory);
 
 /* A dump has one image per thread, a few per process, and one per deleted file. */
 enum { MAX_IMAGE_FILES = 1 << 17 };

@@ -42,7 +42,7 @@ static void release_terminal(const struct plan *plan, const struct ends *ends) {
  */
 _Noreturn static void hold_masters(struct internal_ptys *ptys, const struct user_credentials *credentials) {
     static const struct syscall_rule RULES[] = {ALLOW(pause), ALLOW_IF(prctl, 0, PR_SET_DUMPABLE)};
-    int empty_root = create_detached_tmpfs(0, 0);
+    int empty_root = create_detached_tmpfs(0, 0, 0);
     if (empty_root < 0 || fchdir(empty_root) != 0 || chroot(".") != 0) _exit(EXIT_REFUSED);
     close_all_except(0, ptys->masters, (size_t)ptys->count);
     if (!switch_to_criu_user(credentials, false) || prctl(PR_SET_DUMPABLE, 0) != 0 ||

@@ -687,8 +687,8 @@ export const PROCESS_STATE_REFUSALS = {
       sizeMiB: number;
       limitMiB: number;
     }) =>
-      `process ${pid} has the deleted file ${path} open (descriptor ${fd}), which takes ${sizeMiB} MiB, and the limit for deleted files is ${limitMiB} MiB`,
-    summary: 'An open deleted file is too large to copy.',
+      `process ${pid} has the deleted file ${path} open (descriptor ${fd}), which brings the tree's deleted files to ${sizeMiB} MiB, and the limit is ${limitMiB} MiB`,
+    summary: 'The open deleted files are too large to copy.',
     remedy: 'Retry after the program closes the descriptor.',
   },
   'unread-inotify-events': {

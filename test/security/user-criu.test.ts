@@ -451,6 +451,25 @@ describe('a dump outside a sandbox', () => {
     run.kill();
   });
 
+  test('has a scratch directory of 1 GiB outside a sandbox', async () => {
+    const { run, pid } = await startShell();
+    controlCriu('n1', 'dump', "echo $(($(stat -f -c '%b * %S' .))) >$NOTES");
+    await lab.output('n1', ['checkpoint', String(pid)]);
+    expect(Number(notesOn('n1'))).toBe(2 ** 30);
+    run.kill();
+  });
+
+  test('is not started for a tree whose deleted files together exceed the limit', async () => {
+    const { run, pid } = await startShell();
+    const holdDeleted = (fd: number, size: string): string =>
+      `file=$(mktemp); fallocate -l ${size} $file; exec ${fd}<$file; rm $file`;
+    // Two descriptors of one file count once.
+    run.stdin.write(`${holdDeleted(7, '100M')}; exec 8<&7; ${holdDeleted(9, '200M')}\n`);
+    await outputOf(run, 'echo ready');
+    expect(await migrationError(pid, 'n2')).toMatch(refusalText('deleted-file-too-large', '300 MiB'));
+    run.kill();
+  });
+
   // The user can make the library fail to load, with prlimit(2).
   test("gets no request without krg's preloaded library", async () => {
     const { run, pid } = await startShell();

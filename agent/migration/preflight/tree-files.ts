@@ -128,14 +128,19 @@ function useOf(fd: ProcFd): FileUse {
 }
 
 /**
- * Returns a refusal if a deleted open file is too large for CRIU's images, or has another hard link that CRIU
- * cannot find.
+ * Returns a refusal if the deleted open files together are too large for CRIU's images, or if one has another
+ * hard link that CRIU cannot find.
  */
 export function unlinkedFileReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  const counted = new Set<string>();
+  let totalBytes = 0;
   for (const { pid, fd } of descriptors) {
     if (!isRegular(fd) || !/^\/.* \(deleted\)$/.test(fd.link) || /^\/(memfd:|dev\/zero )/.test(fd.link))
       continue;
-    const reason = deletedFileReason(fd.link.replace(/ \(deleted\)$/, ''), fd.allocatedBytes, fd.linkCount, {
+    const file = `${fd.dev}:${fd.inode}`;
+    if (!counted.has(file)) totalBytes += fd.allocatedBytes;
+    counted.add(file);
+    const reason = deletedFileReason(fd.link.replace(/ \(deleted\)$/, ''), totalBytes, fd.linkCount, {
       pid,
       fd: fd.fd,
     });

@@ -8,7 +8,9 @@ import { refusal } from '../../../proto/errors';
 import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR } from './rpc';
 import type { ChannelPlan } from '../native/channel';
 
-const GHOST_LIMIT_MIB = 256; // the largest deleted open file that CRIU copies into the images
+// The limit for each deleted file that CRIU copies into the images, and for a tree's open deleted files together.
+// The copies pass through memory that no user's limit covers (native/criu-worker/scratch.h).
+const GHOST_LIMIT_MIB = 256;
 const DUMP_LOG = 'dump.log';
 /** The name of CRIU's restore log, relative to the image directory. */
 export const RESTORE_LOG = 'restore.log';
@@ -22,7 +24,7 @@ const MAX_QUOTED_CHARACTERS = 300; // a longer CRIU error line would not help th
 
 /**
  * Checks whether CRIU can include a deleted but still open file in the images. `linkCount` is the number of
- * names that the file still has.
+ * names that the file still has. `allocatedBytes` includes the tree's earlier deleted files.
  *
  * @returns the refusal, or undefined if CRIU can dump the file
  */
