@@ -311,7 +311,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   const capabilities = new CapabilityStore(
     cgroups,
     () => peers.nodes.map(({ id }) => id),
-    isMigrating,
+    (process) => isMigrating(process) || frozenTrees.isInFreezer(process.outerPid),
     automaticMigrations,
     (uid) => isUserListedNow(config.untrusted.users, uid),
     (process) => isHomeGpuInReach(agent, process),
@@ -423,6 +423,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     callers,
     queue,
     accounting,
+    frozenTrees,
   );
   return {
     agent,

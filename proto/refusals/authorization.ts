@@ -49,6 +49,13 @@ export const AUTHORIZATION_REFUSALS = {
     summary: 'The agent could not list the BPF programs of a cgroup.',
     remedy: 'Try again.',
   },
+  'cgroup-unusable': {
+    kind: 'not-permitted',
+    message: ({ pid }: { pid: number }) =>
+      `cannot record the capabilities of process ${pid}: its delegated cgroup accepts no child cgroup with processes`,
+    summary: 'The delegated cgroup of the process is threaded, or has reached its limit of child cgroups.',
+    remedy: 'Start the program in a cgroup of the type "domain".',
+  },
   'landlock-unknown': {
     kind: 'cannot-move',
     message: ({ pid, error }: { pid: number; error: string }) =>

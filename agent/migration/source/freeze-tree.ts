@@ -168,7 +168,6 @@ export async function freezeTree(
   findLock?: BlockingLockFinder,
 ): Promise<void> {
   if (tree.record.isOriginal) {
-    await checkCgroups(agent, root);
     await gatherInFreezeCgroup(agent, frozen, tree, root);
     stepTimer?.end('cgroup');
   }
@@ -179,13 +178,17 @@ export async function freezeTree(
   const thaw = (): Promise<void> => thawBriefly(agent, tree.freezeCgroup, root);
   await freeze();
   if (findLock !== undefined) await freezeWithoutLocks(root, { freeze, thaw }, findLock);
-  if (tree.record.isOriginal) inheritOrigins(agent.table, frozen, tree, root);
+  if (tree.record.isOriginal) {
+    inheritOrigins(agent.table, frozen, tree, root);
+    assertGathered(agent.table, tree, root);
+  }
   recheckLandlock();
   stepTimer?.end('freeze');
 }
 
 // Moves all processes of the tree into the freeze cgroup. New children inherit the cgroup of their parent, so
-// the loop is done once no process is left outside.
+// the loop is done once no process is left outside. The move lifts the restrictions of a process's own cgroup, so
+// each process is checked just before its move, and not in a scan of the tree that a new process could evade.
 async function gatherInFreezeCgroup(
   agent: Dependencies,
   frozen: FrozenTrees,
@@ -210,14 +213,22 @@ async function gatherInFreezeCgroup(
     outside = missing.filter(({ outerPid }) => origins[outerPid] !== undefined);
     if (outside.length === 0 && previous.size === 0) return;
     straggler = outside.find(({ outerPid }) => previous.has(outerPid));
+    const unconfined = await checkCgroups(agent, outside);
     frozen.update(tree, { origins: { ...origins, ...tree.record.origins } });
     // Failures are ignored: a process that has exited is absent from the next round's process table.
-    for (const { outerPid, stat } of outside)
+    for (const { outerPid, stat } of unconfined)
       Cgroups.tryAdd(tree.freezeCgroup, { outerPid, startTicks: stat.startTicks });
   }
   throw straggler === undefined
     ? refusalFor('forks-too-fast', root)
     : refusalFor('freeze-timeout', straggler);
+}
+
+// A process that has evaded every scan of the gathering is neither frozen nor checked.
+function assertGathered(table: ProcessTable, tree: FrozenTree, root: NodeProcess): void {
+  const gathered = new Set(Cgroups.pidsIn(tree.freezeCgroup));
+  if (table.treeOf(root).some((process) => !gathered.has(process.outerPid) && !hasEnded(process)))
+    throw refusalFor('forks-too-fast', root);
 }
 
 function refusalFor(

@@ -19,12 +19,11 @@ import { isMappedId } from '../../platform/linux/mapped-users';
 import { listTasks, readStatusText } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import {
+  createCgroupProbe,
   LANDLOCK,
-  probeCgroup,
   probeConfinement,
   rememberLandlocked,
 } from '../../platform/native/confinement-probe';
-import { mainThreadReason } from '../preflight/process-limits';
 import { hasEnded } from '../preflight/tree-facts';
 import { countNotifyFilters, enclosingGuestOf } from '../trees/nested-trees';
 import { mayBeInHeldCall } from './cut-calls';
@@ -34,23 +33,27 @@ import { recordRunningWait, type ThreadWait } from './thread-waits';
 type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
 
 /**
- * Probes the cgroups of a tree that has not left them for a freeze cgroup yet.
+ * Probes the cgroups of processes, and returns the processes that may leave their cgroups for a freeze cgroup. A
+ * process that seems to have exited is omitted, because it could still have started a successor or be revived.
  *
  * @throws {RefusalError} if a cgroup restricts a process, or cannot be probed
  */
-export async function checkCgroups(agent: Dependencies, root: NodeProcess): Promise<void> {
-  const processes = agent.table.treeOf(root);
-  // `processes` omits such a process, which execve(2) can revive before the freeze.
-  const withoutMainThread = mainThreadReason(processes, agent.table);
-  if (withoutMainThread !== undefined) throw new RefusalError(withoutMainThread);
+export async function checkCgroups(
+  agent: Pick<AgentContext, 'cgroups' | 'nativeDirectory'>,
+  processes: readonly NodeProcess[],
+): Promise<NodeProcess[]> {
+  const probe = createCgroupProbe(agent);
+  const unconfined: NodeProcess[] = [];
   for (const process of processes) {
     const { pid, outerPid } = process;
-    const found = await probeCgroup(agent, outerPid);
-    if ('error' in found && !hasEnded(process))
-      throw new RefusalError(refusal('cgroup-unknown', { pid, error: found.error }));
-    if ('confinement' in found && found.confinement !== undefined)
+    const found = await probe(outerPid);
+    if ('error' in found) {
+      if (!hasEnded(process)) throw new RefusalError(refusal('cgroup-unknown', { pid, error: found.error }));
+    } else if (found.confinement !== undefined)
       throw new RefusalError(refusal('process-confined', { pid, confinement: found.confinement }));
+    else unconfined.push(process);
   }
+  return unconfined;
 }
 
 /**

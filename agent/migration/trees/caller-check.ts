@@ -17,7 +17,11 @@ import {
 } from '../../platform/linux/proc/confinement';
 import { readStartTicksOf } from '../../platform/linux/proc/process-ref';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
-import { probeCgroup, probeConfinement, type ProbeResult } from '../../platform/native/confinement-probe';
+import {
+  createCgroupProbe,
+  probeConfinement,
+  type ProbeResult,
+} from '../../platform/native/confinement-probe';
 import type { LocalCaller, Peer } from '../../platform/native/peer-credentials';
 import { countNotifyFilters } from './nested-trees';
 import { namespaceReferenceOf } from './tree-sandbox';
@@ -94,9 +98,9 @@ export class CallerCheck {
 
   // Only the real root is exempt from the limits per user.
   private limitsUidOf({ uid, pid }: Peer): number {
-    const context = uid === 0 && pid > 0 ? readSecurityContext(pid) : undefined;
-    if (context !== undefined && !hasAgentCapabilities(context, this.own)) return NOBODY;
-    return subordinateOwnerOf(uid) ?? uid;
+    if (uid !== 0 || pid === 0) return subordinateOwnerOf(uid) ?? uid;
+    const context = readSecurityContext(pid);
+    return context !== undefined && hasAgentCapabilities(context, this.own) ? uid : NOBODY;
   }
 
   /** Returns why the agent must not grant `access` to a process, or undefined if the process is unconfined. */
@@ -187,7 +191,7 @@ export class CallerCheck {
     const scope = !checksFilter ? 'landlock' : countNotifyFilters(this.agent, pid) > 0 ? 'guest' : 'all';
     const results = await Promise.all([
       probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks, procInode }, scope),
-      ...(access === 'control' ? [probeCgroup(this.agent, pid)] : []),
+      ...(access === 'control' ? [createCgroupProbe(this.agent)(pid)] : []),
     ]);
     return firstRefusal(results);
   }

@@ -172,8 +172,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     if (!parsed.ok) return parsed;
     const sets = applyChanges(this.sets(process), parsed.value.sets);
     if (sets.ok && this.isMigrating(process)) return refuse('migration-in-progress', { pid: process.pid });
-    if (sets.ok) this.assign(process, callerUid, sets.value, parsed.value);
-    return sets;
+    return sets.ok ? this.assign(process, callerUid, sets.value, parsed.value) : sets;
   }
 
   /** Parses the changes of one command line, and applies them to a lock and to node sets. */
@@ -208,7 +207,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     callerUid: number,
     sets: CapabilitySets,
     flags: Partial<RecordFlags>,
-  ): void {
+  ): Result<CapabilitySets> {
     const { locked, filtered, nodes } = { ...this.flagsOf(process), ...flags };
     const name = encodeSets(
       process.pid,
@@ -219,8 +218,10 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
       nodes,
       this.homeUidOf(callerUid === 0 ? process.uid : callerUid),
     );
-    this.cgroups.assignRecord(name, { outerPid: process.outerPid, startTicks: process.stat.startTicks });
+    if (!this.cgroups.assignRecord(name, { outerPid: process.outerPid, startTicks: process.stat.startTicks }))
+      return refuse('cgroup-unusable', { pid: process.pid });
     this.emit('changed', process);
+    return ok(sets);
   }
 
   /**
@@ -271,12 +272,11 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
       (setName) => ({ setName, spec }),
     );
     const sets = applyChanges(this.sets(process), changes);
-    if (sets.ok)
-      this.assign(process, callerUid, sets.value, {
-        locked,
-        filtered: filtered || this.flagsOf(process).filtered,
-        nodes,
-      });
-    return sets;
+    if (!sets.ok) return sets;
+    return this.assign(process, callerUid, sets.value, {
+      locked,
+      filtered: filtered || this.flagsOf(process).filtered,
+      nodes,
+    });
   }
 }

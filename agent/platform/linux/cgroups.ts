@@ -260,19 +260,33 @@ export class Cgroups {
    * current cgroup, so that the process is still limited and killed with that cgroup. If the kernel refuses
    * (EBUSY, EOPNOTSUPP, or limits that a user has set), the next ancestor is tried. The last resort is a
    * cgroup below MOUNT/krg. The descendants of a guest or of a task stay in that guest's or task's cgroup.
+   *
+   * @returns false if the process is in a delegated cgroup that cannot hold the record. The process never leaves
+   *   that cgroup, because the cgroup's owner can make the kernel refuse.
    */
-  assignRecord(name: string, process: StartedProcess): void {
+  assignRecord(name: string, process: StartedProcess): boolean {
     const pid = process.outerPid;
     const guest = /^guests\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
-    const task = this.taskCgroupAround(this.pathOf(pid));
-    const parents = task === undefined ? this.foreignAncestorsOf(pid) : [task];
+    const { parents, isDelegated } = this.recordParentsOf(pid);
     const entered = parents.find((parent) => createAndEnter(join(parent, name), process));
-    if (entered !== undefined) return void this.externalRecordPaths.add(join(entered, name));
+    if (entered !== undefined) this.externalRecordPaths.add(join(entered, name));
+    if (entered !== undefined || isDelegated) return entered !== undefined;
     const path = this.make(`${guest ?? 'cap'}/${name}${this.isOmitted(pid) ? OMITTED_SUFFIX : ''}`);
     const previousPath = this.pathOf(pid);
     // The shim may have frozen the previous cgroup when the guest's lease expired (native/shim/lease.c).
     if (guest !== undefined && previousPath !== undefined) Cgroups.copyFreezeState(path, previousPath);
     Cgroups.tryAdd(path, process);
+    return true;
+  }
+
+  // Returns the cgroups below which a process's record may be created, innermost first. For a process in a
+  // delegated cgroup, the list ends with the outermost cgroup that a user owns.
+  private recordParentsOf(pid: number): { parents: string[]; isDelegated: boolean } {
+    const task = this.taskCgroupAround(this.pathOf(pid));
+    if (task !== undefined) return { parents: [task], isDelegated: false };
+    const ancestors = this.foreignAncestorsOf(pid);
+    const count = ancestors.map(isOwnedByUser).lastIndexOf(true) + 1;
+    return { parents: count > 0 ? ancestors.slice(0, count) : ancestors, isDelegated: count > 0 };
   }
 
   /** Whether `markOmitted` has marked the process or one of its ancestors. */
@@ -308,12 +322,14 @@ export class Cgroups {
     if (this.warmingUp !== undefined) await settlesWithin(this.warmingUp, WARM_UP_TIMEOUT_MS);
   }
 
-  /** Returns the nearest cgroup around a process that can hold a capability record cgroup, if there is one. */
+  /**
+   * Returns the nearest cgroup around a process that can hold a capability record cgroup, if there is one. If a
+   * delegated cgroup has no such level, returns the delegated cgroup, so that the program's start fails.
+   */
   recordParentOf(pid: number): string | undefined {
-    return (
-      this.taskCgroupAround(this.pathOf(pid)) ??
-      this.foreignAncestorsOf(pid).find((path) => isValidUtf8(path) && isDomain(path))
-    );
+    const { parents, isDelegated } = this.recordParentsOf(pid);
+    const usable = parents.find((path) => isValidUtf8(path) && isDomain(path));
+    return usable ?? (isDelegated ? parents.at(-1) : undefined);
   }
 
   /**
@@ -471,10 +487,7 @@ export class Cgroups {
   /** Whether a non-root user owns the cgroup or an ancestor, and can therefore freeze the cgroup. */
   isUserControlled(path: string): boolean {
     const levels = this.selfAndOuterLevelsOf(path);
-    return (
-      levels.length > MAX_DEPTH ||
-      levels.some((level) => (attempt(() => statSync(cgroupFile(level)).uid) ?? 0) !== 0)
-    );
+    return levels.length > MAX_DEPTH || levels.some(isOwnedByUser);
   }
 
   // Returns the cgroups that contain a process, innermost first, without the root cgroup and any capability
@@ -719,6 +732,10 @@ function writeLimits(path: string, limits: CgroupLimits, usedBytes: number): voi
 
 function memoryUsedIn(path: string): number {
   return Number(readLimit(path, 'memory.current') ?? 0);
+}
+
+function isOwnedByUser(path: string): boolean {
+  return (attempt(() => statSync(cgroupFile(path)).uid) ?? 0) !== 0;
 }
 
 // Only the children of a cgroup of type "domain" can contain whole processes.

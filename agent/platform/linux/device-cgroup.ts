@@ -13,13 +13,33 @@ const RESULT_TTL_MS = 5000;
 const recentResults = new Map<string, Promise<boolean>>();
 
 /**
- * Returns whether a process's v1 cgroup denies devices that the agent's cgroup permits. The result may be a few
- * seconds old. Rejects if the cgroup cannot be examined.
+ * Returns a function that tells whether a process's v1 cgroup denies devices that the agent's cgroup permits. The
+ * result may be a few seconds old. The function rejects if the cgroup cannot be examined, or if the process's main
+ * thread is exiting or gone. Use one function only for processes that already exist.
  */
-export async function hasDeviceRestrictions(outerPid: number): Promise<boolean> {
+export function createDeviceCheck(): (outerPid: number) => Promise<boolean> {
   const agentPath = readDevicesPath(process.pid);
-  const path = agentPath && readDevicesPath(outerPid);
-  if (path === undefined || agentPath === undefined || path === agentPath) return false;
+  let rootMembers: Promise<ReadonlySet<number> | undefined> | undefined;
+  return async (outerPid) => {
+    if (agentPath === undefined) return false;
+    const path = readDevicesPath(outerPid) ?? '/';
+    // The kernel shows the root cgroup for every exiting thread. An exiting main thread says nothing about the
+    // process, which lives on if another thread calls execve(2).
+    if (path === '/' && (await (rootMembers ??= listRootMembers(agentPath)))?.has(outerPid) === false)
+      throw new Error('its main thread has exited');
+    return path !== agentPath && isStricterCached(path, agentPath);
+  };
+}
+
+// Returns undefined if the root of the agent's cgroup namespace is not mounted, as in some containers.
+async function listRootMembers(agentPath: string): Promise<ReadonlySet<number> | undefined> {
+  const mount = findV1Mount(readMountTable().text, 'devices');
+  if (mount === undefined) return undefined;
+  const members = new Set((await readFile(join(mount, 'cgroup.procs'), 'latin1')).split('\n').map(Number));
+  return agentPath === '/' && !members.has(process.pid) ? undefined : members;
+}
+
+function isStricterCached(path: string, agentPath: string): Promise<boolean> {
   const recent = recentResults.get(path);
   if (recent !== undefined) return recent;
   const result = isStricter(path, agentPath);
@@ -28,14 +48,9 @@ export async function hasDeviceRestrictions(outerPid: number): Promise<boolean> 
   return result;
 }
 
-// Throws unless the file is readable or the process has exited. A very long cgroup path makes the read fail.
+// Throws if the process has exited. A very long cgroup path makes the read fail too.
 function readDevicesPath(pid: number): string | undefined {
-  try {
-    return devicesPathIn(readFileSync(`/proc/${pid}/cgroup`, 'utf8'));
-  } catch (error) {
-    if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
-    throw error;
-  }
+  return devicesPathIn(readFileSync(`/proc/${pid}/cgroup`, 'utf8'));
 }
 
 /** Returns the v1 cgroup of `devices` in the text of /proc/PID/cgroup. A name can contain any line separator but "\n". */

@@ -3,7 +3,7 @@
 // thread briefly with ptrace.
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasDeviceRestrictions } from '../linux/device-cgroup';
+import { createDeviceCheck } from '../linux/device-cgroup';
 import type { Cgroups } from '../linux/cgroups';
 import { execFile, ProgramFailure } from '../linux/child-process';
 import { attempt } from '../linux/proc/proc';
@@ -83,16 +83,21 @@ interface CgroupContext {
 }
 
 /**
- * Checks whether a process's cgroups have a BPF program or a device rule that the agent's cgroups lack. The result
- * may be a few seconds old. Never rejects.
+ * Returns a function that checks whether a process's cgroups have a BPF program or a device rule that the agent's
+ * cgroups lack. The result may be a few seconds old. The function never rejects, and returns an error for a process
+ * that has exited. Use one function only for processes that already exist.
  */
-export async function probeCgroup(context: CgroupContext, outerPid: number): Promise<ProbeResult> {
-  try {
-    if (await hasDeviceRestrictions(outerPid)) return { confinement: 'a cgroup that restricts devices' };
-  } catch (error) {
-    return { error: String(error) };
-  }
-  return probeBpfPrograms(context, outerPid);
+export function createCgroupProbe(context: CgroupContext): (outerPid: number) => Promise<ProbeResult> {
+  let hasDeviceRestrictions: ReturnType<typeof createDeviceCheck> | undefined;
+  return async (outerPid) => {
+    try {
+      hasDeviceRestrictions ??= createDeviceCheck();
+      if (await hasDeviceRestrictions(outerPid)) return { confinement: 'a cgroup that restricts devices' };
+    } catch (error) {
+      return { error: (error as Error).message };
+    }
+    return probeBpfPrograms(context, outerPid);
+  };
 }
 
 async function probeBpfPrograms(

@@ -4,6 +4,7 @@
 //
 // The command starts locally, or on another node by remote exec (remote-exec.ts). If only CRIU can carry the
 // inherited state, krgrun migrates first and executes the command afterward (pre-exec-migrations.ts).
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Socket } from 'node:net';
 import { basename, relative } from 'node:path';
 import { ANYWHERE, mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
@@ -24,6 +25,7 @@ import { fileUserOf, gatherLaunchFacts, type LaunchFacts } from './describe-prog
 import type { RemoteExec } from './remote-exec';
 import type { Caller, LocalCaller } from '../../platform/native/peer-credentials';
 import type { CallerCheck } from '../../migration/trees/caller-check';
+import type { FrozenTrees } from '../../migration/source/frozen-trees';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import { resolveExecutables } from './executable';
 import type { ProgramSpec } from './program';
@@ -122,6 +124,8 @@ export interface Restarter {
   ): Promise<Refusal | undefined>;
 }
 
+const FREEZER_POLL_MS = 50;
+
 export class RunServer {
   private readonly launchQuota = new LaunchQuota();
 
@@ -142,6 +146,7 @@ export class RunServer {
     private readonly callers: Pick<CallerCheck, 'whyConfined'>,
     private readonly queue: Pick<QueueService, 'abandon' | 'lacksMemory' | 'request' | 'requeue'>,
     private readonly accounting: Pick<JobAccounting, 'start' | 'takeTotals'>,
+    private readonly frozenTrees: Pick<FrozenTrees, 'isInFreezer'>,
   ) {}
 
   close(): void {
@@ -318,7 +323,12 @@ export class RunServer {
     const denial = await this.whyNotStartable(runRequest, process, cgroupsWarmedUp);
     if (denial !== undefined) return this.refuseStart(client, process, denial);
     if (isHere && runRequest.gpus !== undefined) return this.runWithGpus(client, runRequest, process);
-    const allowed = this.grantCapabilities(runRequest, process, runRequest.locked && isHere, sets.value);
+    const allowed = await this.grantCapabilities(
+      runRequest,
+      process,
+      runRequest.locked && isHere,
+      sets.value,
+    );
     if (!allowed.ok) return this.refuseStart(client, process, allowed.error);
     await this.startAccounting(runRequest, process, isHere);
     await this.registerJobAtHome(runRequest, process);
@@ -377,7 +387,7 @@ export class RunServer {
     if (!allocation.ok)
       return this.requeue(client, process, peers.self, { needsMigration: false, refusal: allocation.error });
     allocation.value.settle(); // the process keeps the GPUs from now on, even if the next step throws
-    const allowed = this.grantCapabilities(runRequest, process, true, { allow: [peers.self.id] });
+    const allowed = await this.grantCapabilities(runRequest, process, true, { allow: [peers.self.id] });
     if (!allowed.ok) return this.refuseStart(client, process, allowed.error);
     const cgroup = cgroups.pathOf(outerPid);
     if (cgroup !== undefined && decodeSets(cgroups.recordAt(cgroup))?.ownerPid === pid)
@@ -504,15 +514,17 @@ export class RunServer {
   }
 
   // A process that was redirected into krgrun by `DISTANT_FORK` keeps its existing capabilities.
-  private grantCapabilities(
+  private async grantCapabilities(
     { placement, filtered, capabilities, caller }: CallerRunRequest,
     process: NodeProcess,
     locked: boolean,
     nodes: NodeSets,
-  ): Result<unknown> {
-    return placement === 'distant'
-      ? ok(undefined)
-      : this.capabilities.makeMigratable(process, caller.uid, { locked, filtered, nodes }, capabilities);
+  ): Promise<Result<unknown>> {
+    if (placement === 'distant') return ok(undefined);
+    // A tree runs in its freeze cgroup until the freeze succeeds. A record below that cgroup would stay there after
+    // a rollback, outside the process's own cgroup.
+    while (this.frozenTrees.isInFreezer(process.outerPid)) await pause(FREEZER_POLL_MS);
+    return this.capabilities.makeMigratable(process, caller.uid, { locked, filtered, nodes }, capabilities);
   }
 
   private async resolvePlacement(
@@ -695,7 +707,7 @@ export class RunServer {
     const { pid } = runRequest;
     if (runRequest.placement === 'distant') this.execPlacement.onRefused(pid, refusal.message);
     this.agent.journal.add('note', `${pid} starts locally instead of on ${node}: ${refusal.message}`);
-    const allowed = this.grantCapabilities(
+    const allowed = await this.grantCapabilities(
       runRequest,
       process,
       runRequest.locked,

@@ -140,11 +140,11 @@ function readError(negativeErrno: number, path: string): Error {
 
 /**
  * Returns whether the root directory is a detached mount, which the link in /proc shows as `/`. Also returns true
- * for a stalled process. Check the mount namespace first, because a user can make the table of another namespace
- * slow to read.
+ * for a stalled process, and if the main thread has exited, because execve(2) in another thread revives such a
+ * process. Check the mount namespace first, because a user can make the table of another namespace slow to read.
  */
 export function hasDetachedRoot(pid: number): boolean {
-  return unlessStalled(() => readLockedFile(pid, 'mountinfo') === '') ?? true; // reads only about one page
+  return (readLockedFile(pid, 'mountinfo') ?? '') === ''; // reads only about one page
 }
 
 /**

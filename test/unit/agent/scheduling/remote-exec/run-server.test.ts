@@ -91,6 +91,7 @@ async function sendRunRequest(
     {} as never,
     { lacksMemory: () => false, abandon } as never,
     { start: () => Promise.resolve() } as never,
+    { isInFreezer: () => false },
   );
   let closed: Promise<unknown> | undefined;
   const listener = createServer((socket) => {

@@ -1,0 +1,80 @@
+// Tests that a process cannot leave its service's cgroup through the cgroups that the agent creates for it: the
+// freeze cgroup of a migration, and the cgroup that records its capabilities.
+import { join } from 'node:path';
+import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { eventually } from '../helpers/eventually';
+import { startLab, type Lab } from '../helpers/lab';
+import type { CommandResult } from '../helpers/running';
+
+const CONFINE = `python3 ${join(__dirname, '../fixtures/confine.py')}`;
+const AS_USER = setprivFor(ATTACKER).join(' ');
+
+let lab: Lab;
+
+const shell = (line: string): Promise<CommandResult> => lab.exec('n1', ['bash', '-c', line], { cwd: '/' });
+
+/** Returns shell commands that enter a new cgroup of the user, as systemd's `Delegate=yes` does. */
+const enterService = (name: string): string => `
+  export service=$(findmnt -nt cgroup2 -o TARGET | tail -1)/slice/${name}
+  mkdir -p $service; chown -R ${ATTACKER} $service; echo $$ >$service/cgroup.procs`;
+
+beforeAll(async () => {
+  lab = await startLab();
+});
+
+test('does not move a confined process that keeps changing its PID out of its cgroup', async () => {
+  // Each process is replaced by a sibling at once, and reports if it is outside its cgroup.
+  const hopper = `
+import ctypes, os, time
+os.write(1, b"%d\\n" % os.getppid())
+while not os.path.exists("/run/stop-hopping"):
+    if "no-network" not in open("/proc/self/cgroup").read(): os.write(1, b"escaped\\n"); break
+    time.sleep(0.002)
+    if ctypes.CDLL(None).syscall(56, 0x8000 | 17, 0, 0, 0, 0): os._exit(0) # clone(CLONE_PARENT | SIGCHLD)`;
+  const parent =
+    'import os, sys\nif not os.fork(): os.execvp("sh", sys.argv[1:])\ntry:\n  while os.wait(): pass\nexcept OSError: pass';
+  const child = ['sh', '-c', `exec ${CONFINE} cgroup /usr/bin/python3 -c "$0"`, hopper];
+  const run = lab.spawn('n1', ['/usr/bin/python3', '-c', parent, ...child], { cwd: '/', stdin: '' });
+  const [, pid] = await run.waitForOutput(/^(\d+)\n/);
+  const { stdout } = await shell(
+    `for _ in $(seq 30); do migrate ${pid} n2 && echo migrated && break; done; touch /run/stop-hopping`,
+  );
+  expect(stdout).toBe('');
+  expect((await run.result()).stdout).toBe(`${pid}\n`);
+});
+
+test.each([
+  ['is threaded', 'mkdir $service/threads; echo threaded >$service/threads/cgroup.type'],
+  ['allows no children', 'echo 0 >$service/cgroup.max.descendants'],
+])('keeps a process in a delegated cgroup that %s', async (name, sabotage) => {
+  const service = name.replaceAll(' ', '-');
+  const { stdout, stderr } = await shell(`${enterService(service)}
+    exec ${AS_USER} sh -c '${sabotage}; krgcapset -k $$ -e +CAN_MIGRATE; krgrun --home true; grep ^0:: /proc/$$/cgroup'`);
+  expect(stdout).toBe(`0::/slice/${service}\n`);
+  expect(stderr.match(/\[cgroup-unusable\]/g)).toHaveLength(2);
+});
+
+test('creates no capability record below the freeze cgroup of a failing migration', async () => {
+  // The tree runs in the freeze cgroup while the agent waits for the vfork child.
+  const program = `
+import ctypes, os, subprocess, time
+def child():
+    while "freeze-" not in open("/proc/self/cgroup").read(): time.sleep(0.01)
+    os.execlp("sh", "sh", "-c", "krgcapset -k $$ -e +CAN_MIGRATE; exec krgrun --home grep ^0:: /proc/self/cgroup")
+if not os.fork(): child()
+print(os.getpid(), flush=True)
+while not os.path.exists("/run/start-vfork"): time.sleep(0.01)
+if not ctypes.CDLL(None).syscall(56, 0x4000 | 17, 0, 0, 0, 0): time.sleep(600) # clone(CLONE_VFORK | SIGCHLD)`;
+  const line = `${enterService('waiting')}; exec ${AS_USER} /usr/bin/python3 -c "$0"`;
+  const run = lab.spawn('n1', ['bash', '-c', line, program], { cwd: '/', stdin: '' });
+  const [, pid] = await run.waitForOutput(/^(\d+)\n/);
+  await shell('touch /run/start-vfork');
+  await eventually(
+    () => shell(`ps -o state= ${pid}`),
+    ({ stdout }) => stdout === 'D\n',
+  );
+  expect((await shell(`migrate ${pid} n2`)).stderr).toContain('[in-vfork]');
+  const [, cgroup] = await run.waitForOutput(/^0::(.*)\n/m);
+  await shell(`kill -KILL ${pid} $(pgrep -P ${pid})`);
+  expect(cgroup).toMatch(/^\/slice\/waiting\/[^/]+$/);
+});
