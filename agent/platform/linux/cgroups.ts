@@ -13,12 +13,10 @@ import {
   chownSync,
   existsSync,
   mkdirSync,
-  readFileSync,
   readdirSync,
   rmdirSync,
   statSync,
   watch,
-  writeFileSync,
 } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
@@ -26,6 +24,7 @@ import { settlesWithin } from '../daemon/bounded-wait';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { bytesOf, isValidUtf8 } from '../../../proto/byte-text';
 import { homeNode } from '../../../proto/pid';
+import { readCgroupFile, writeCgroupFile } from './cgroup-files';
 import {
   limitLevels,
   LIMIT_FILES,
@@ -366,10 +365,7 @@ export class Cgroups {
     const last = resolve(join(this.mount, path));
     const job = decodeSets(basename(last)) === undefined ? last : dirname(last);
     if (!job.startsWith(`${this.mount}/`) || `${job}/`.startsWith(this.path(''))) return false;
-    return (
-      attempt(() => readFileSync(cgroupFile(job, 'cgroup.events'), 'latin1'))?.includes('populated 1') !==
-      true
-    );
+    return attempt(() => readCgroupFile(job, 'cgroup.events'))?.includes('populated 1') !== true;
   }
 
   // Returns the outermost MAX_DEPTH cgroups on a path, innermost first, without the root cgroup. Every walk over
@@ -390,9 +386,9 @@ export class Cgroups {
   limitsAt(cgroup = ''): Required<CgroupLimits> | undefined {
     const found: (LimitTexts & { path: string })[] = [];
     const read = (path: string, controller: Controller): string | undefined => {
-      const file = cgroupFile(path, LIMIT_FILES[controller]);
+      const file = LIMIT_FILES[controller];
       // Most of the files are missing, and an exception costs far more than the check.
-      return existsSync(file) ? attempt(() => readFileSync(file, 'latin1')) : undefined;
+      return existsSync(cgroupFile(path, file)) ? readLimit(path, file) : undefined;
     };
     for (const path of this.outerLevelsOf(cgroup))
       found.push({ path, cpu: read(path, 'cpu'), memory: read(path, 'memory'), pids: read(path, 'pids') });
@@ -470,7 +466,7 @@ export class Cgroups {
 
   /** Whether the cgroup of a process is frozen. */
   isFrozen(pid: number): boolean {
-    const events = attempt(() => readFileSync(cgroupFile(this.pathOf(pid) ?? '', 'cgroup.events'), 'latin1'));
+    const events = attempt(() => readCgroupFile(this.pathOf(pid) ?? '', 'cgroup.events'));
     return events?.includes('frozen 1') === true;
   }
 
@@ -481,7 +477,7 @@ export class Cgroups {
 
   /** Whether a freeze was requested for this cgroup itself, regardless of its ancestors. */
   static isFrozenItself(path: string): boolean {
-    return attempt(() => readFileSync(cgroupFile(path, 'cgroup.freeze'), 'latin1')) === '1\n';
+    return attempt(() => readCgroupFile(path, 'cgroup.freeze')) === '1\n';
   }
 
   /** Whether a non-root user owns the cgroup or an ancestor, and can therefore freeze the cgroup. */
@@ -534,7 +530,7 @@ export class Cgroups {
   }
 
   static add(path: string, pid: number): void {
-    writeFileSync(cgroupFile(path, 'cgroup.procs'), String(pid));
+    writeCgroupFile(path, 'cgroup.procs', String(pid));
   }
 
   /**
@@ -561,7 +557,7 @@ export class Cgroups {
 
   static pidsIn(path: string): number[] {
     try {
-      return readFileSync(cgroupFile(path, 'cgroup.procs'), 'latin1')
+      return readCgroupFile(path, 'cgroup.procs')
         .split('\n')
         .filter((line) => line !== '')
         .map(Number);
@@ -621,8 +617,8 @@ export class Cgroups {
 
   /** Gives `path` the freeze state of the cgroup `other`. Does nothing if `other` no longer exists. */
   static copyFreezeState(path: string, other: string): void {
-    const state = attempt(() => readFileSync(cgroupFile(other, 'cgroup.freeze'), 'latin1'));
-    if (state !== undefined) writeFileSync(cgroupFile(path, 'cgroup.freeze'), state);
+    const state = attempt(() => readCgroupFile(other, 'cgroup.freeze'));
+    if (state !== undefined) writeCgroupFile(path, 'cgroup.freeze', state);
   }
 
   /**
@@ -646,12 +642,15 @@ export class Cgroups {
     return attempt(() => statSync(cgroupFile(path)).gid) === DELEGATED_FREEZER_GID;
   }
 
-  /** Thaws a cgroup. A missing cgroup is not an error, because its processes were killed. */
+  /**
+   * Thaws a cgroup. A missing cgroup is not an error, because its processes were killed. Neither is a user's lease on
+   * a delegated freezer, because that user can freeze and thaw the cgroup anyway.
+   */
   static thaw(path: string): void {
     try {
-      writeFileSync(cgroupFile(path, 'cgroup.freeze'), '0');
+      writeCgroupFile(path, 'cgroup.freeze', '0');
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+      if (!['ENOENT', 'EAGAIN'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }
   }
 
@@ -666,7 +665,8 @@ export class Cgroups {
   static isPopulated(path: string): boolean {
     const events = cgroupFile(path, 'cgroup.events');
     return (
-      existsSync(events) && attempt(() => readFileSync(events, 'latin1'))?.includes('populated 0') !== true
+      existsSync(events) &&
+      attempt(() => readCgroupFile(path, 'cgroup.events'))?.includes('populated 0') !== true
     );
   }
 
@@ -716,12 +716,12 @@ function listLeafCgroups(directory: string): string[] {
 }
 
 function readLimit(path: string, file: string): string | undefined {
-  return attempt(() => readFileSync(cgroupFile(path, file), 'latin1'));
+  return attempt(() => readCgroupFile(path, file));
 }
 
 // Ignores errors, because a controller that the system has not enabled has no files.
 function writeLimit(path: string, file: string, text: string): void {
-  attempt(() => writeFileSync(cgroupFile(path, file), text));
+  attempt(() => writeCgroupFile(path, file, text));
 }
 
 function writeLimits(path: string, limits: CgroupLimits, usedBytes: number): void {
@@ -740,7 +740,7 @@ function isOwnedByUser(path: string): boolean {
 
 // Only the children of a cgroup of type "domain" can contain whole processes.
 function isDomain(path: string): boolean {
-  return attempt(() => readFileSync(cgroupFile(path, 'cgroup.type'), 'latin1')) === 'domain\n';
+  return attempt(() => readCgroupFile(path, 'cgroup.type')) === 'domain\n';
 }
 
 // Creates a cgroup and moves the process into it. On failure, removes the cgroup again and returns false.
@@ -764,7 +764,7 @@ async function writeAndAwaitEvent(path: string, file: string, line: string): Pro
   await Promise.all([
     waitForEvent(path, line, FREEZE_TIMEOUT_MS),
     Promise.resolve().then(() => {
-      writeFileSync(cgroupFile(path, file), '1');
+      writeCgroupFile(path, file, '1');
     }),
   ]);
 }
@@ -772,7 +772,7 @@ async function writeAndAwaitEvent(path: string, file: string, line: string): Pro
 /** Resolves when cgroup.events contains the line. The kernel reports changes to that file through inotify. */
 function waitForEvent(path: string, line: string, timeoutMs: number): Promise<void> {
   const file = join(path, 'cgroup.events');
-  const hasEvent = (): boolean => readFileSync(cgroupFile(file), 'latin1').split('\n').includes(line);
+  const hasEvent = (): boolean => readCgroupFile(path, 'cgroup.events').split('\n').includes(line);
   return new Promise((resolve, reject) => {
     const finish = (error?: Error): void => {
       watcher.close();

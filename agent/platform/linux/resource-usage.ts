@@ -1,10 +1,8 @@
 // Measures the CPU time and the peak memory of groups of processes, for the job history.
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { readStatText } from './proc/exec-locked-entries';
 import type { TreeUsage__Output } from '../../../proto';
-import { bytesOf } from '../../../proto/byte-text';
 import { TimeSlice } from '../daemon/time-slice';
+import { readCgroupFile } from './cgroup-files';
 import { attempt, readStatusText, TICK_MS } from './proc/proc';
 
 export type Usage = Readonly<TreeUsage__Output>;
@@ -33,7 +31,7 @@ export function addUsage(...parts: readonly Usage[]): Usage {
 
 /** Returns the CPU time that any process has spent in a cgroup or below. The kernel needs no controller for that. */
 export function readCgroupUsage(path: string): Usage {
-  const text = attempt(() => readFileSync(bytesOf(join(path, 'cpu.stat')), 'latin1')) ?? '';
+  const text = attempt(() => readCgroupFile(path, 'cpu.stat')) ?? '';
   const [, user, system] = /^user_usec (\d+)\nsystem_usec (\d+)/m.exec(text) ?? [];
   return user === undefined
     ? UNKNOWN_USAGE
