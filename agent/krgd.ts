@@ -12,6 +12,7 @@ import { parseArguments, type CommandOutput } from '../cli/in-agent/command-line
 import { krgdCommand } from '../cli/in-agent/krgd-command';
 import { writeLog } from './platform/daemon/log-output';
 import { agentVersion } from './platform/daemon/version';
+import { disableCoreDumps } from '../proto/core-dumps';
 import { formatRefusal, refusal } from '../proto/errors';
 import { startRootAgent } from './root-agent';
 import { LiveConfig } from './platform/config/live-config';
@@ -36,6 +37,7 @@ async function main(values: {
   readonly user?: boolean;
   readonly check?: boolean;
 }): Promise<void> {
+  disableCoreDumps(process, NATIVE_DIRECTORY);
   const manager = new SystemdNotify(NATIVE_DIRECTORY, takeServiceEnvironment(process.env, process.pid));
   const file = values.config ?? (values.user ? rootlessPaths(process.env) : systemPaths).config;
   if (values.config === undefined && isMissing(file))

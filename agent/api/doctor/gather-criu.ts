@@ -1,7 +1,6 @@
 // Gathers the facts about CRIU for `krgadm doctor`, with the same checks that the agent runs at startup.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { Config } from '../../platform/config/config';
 import { CriuHealth } from '../../platform/criu/health';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
@@ -34,7 +33,7 @@ export async function gatherCriu(
     journal: { add: () => undefined },
     selfTest: () => {
       isSelfTested = canSelfTest && findCgroup2Mount() !== undefined;
-      return isSelfTested ? selfTestBesideAgent(command) : Promise.resolve(undefined);
+      return isSelfTested ? selfTestBesideAgent(command, paths.run) : Promise.resolve(undefined);
     },
     onChange: () => undefined,
   });
@@ -43,8 +42,11 @@ export async function gatherCriu(
 }
 
 // Uses a directory and a cgroup of its own, because the agent may be running its self-test at the same time.
-async function selfTestBesideAgent(command: string): Promise<string | undefined> {
-  const parent = mkdtempSync(join(tmpdir(), 'krg-doctor-'));
+// Root restores the images in the directory, so it must not be in /tmp, which a confined service with UID 0 may write.
+async function selfTestBesideAgent(command: string, runDirectory: string): Promise<string | undefined> {
+  const parent = mkdtempSync(
+    join([runDirectory, dirname(runDirectory)].find(existsSync) ?? '/run', 'krg-doctor-'),
+  );
   try {
     return await runSelfTest({
       command,

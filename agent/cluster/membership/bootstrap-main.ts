@@ -1,7 +1,9 @@
 // Entry point of the helper process behind `krgadm init` and `krgadm join`. Reads one JSON request from the
 // first line of stdin, which keeps the token off the command line, and writes the result to stdout as JSON.
 // Exits when stdin closes.
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { disableCoreDumps } from '../../../proto/core-dumps';
 import { disableInspectorSignal } from '../../../proto/inspector-signal';
 import { refuse, type Result } from '../../../proto/errors';
 import type { ClusterSize } from '../../../proto/pid';
@@ -57,6 +59,7 @@ async function becomeNode(paths: NodePaths, request: BootstrapRequest): Promise<
 }
 
 disableInspectorSignal(process);
+disableCoreDumps(process, join(__dirname, '../../../../native/build'));
 // Exit when the parent closes stdin. Nothing else would end this process during the wait for approval.
 const input = createInterface({ input: process.stdin }).once('close', () => process.exit());
 input.once('line', (line) => {

@@ -1,7 +1,9 @@
 // krgadm, the cluster administration command, with the subcommands and exit codes of Kerrighed 3. This is the
 // version that runs in its own process and has all subcommands ("verbs"). The verbs in cli/in-agent/krgadm
 // can also run inside the agent.
+import { join } from 'node:path';
 import type { Command } from 'commander';
+import { disableCoreDumps } from '../../../proto/core-dumps';
 import { refusal } from '../../../proto/errors';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import {
@@ -25,6 +27,7 @@ import { addCluster, addMembership, addNetboot, addNode } from './verbs';
 
 /** Runs the krgadm verb given in `argv` and returns the exit status. */
 export function krgadm(argv: readonly string[], terminal: Terminal): Promise<number> {
+  disableCoreDumps(process, join(__dirname, '../../../../native/build'));
   // Checked before parsing, because a usage error would not say that the token has to be revoked.
   const id = argv[0] === 'join' ? findTokenId(argv.join(' ')) : undefined;
   if (id !== undefined)
