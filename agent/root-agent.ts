@@ -129,6 +129,7 @@ import { isUserListedNow } from './platform/linux/account-names';
 import { treeProcessesAtHome } from './migration/trees/processes-at-home';
 import { homeUidOf } from './platform/linux/mapped-users';
 import { SleepTimes } from './platform/linux/sleep-times';
+import { loadSchedulingPolicy } from './platform/linux/proc/process-snapshot';
 import { loadClockLag } from './platform/linux/task-clocks';
 import { TreeInspector } from './migration/source/tree-inspector';
 import { IncomingMigrations } from './migration/target/incoming-migrations';
@@ -205,6 +206,7 @@ async function openNode(config: Config, nativeDirectory: string) {
       'a process is stalled inside execve or close; check the file systems that it uses',
     ),
   );
+  loadSchedulingPolicy(nativeDirectory);
   setProgramStarter(new Spawner(nativeDirectory, undefined, member.log).start);
   const nativeSockets = new NativeSockets(nativeDirectory, config.paths.state, member.log);
   const guestNamespace = await SupervisedNamespace.open(

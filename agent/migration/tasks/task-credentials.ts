@@ -23,7 +23,11 @@ import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot'
 import type { Caller } from '../../platform/native/peer-credentials';
 import { claimUid } from '../../platform/linux/visiting-users';
 import { decodeControl, encodeControl, toBits64, type RunAs } from '../../platform/native/control';
-import { kernelCredentials, kernelResources } from '../../platform/native/program-credentials';
+import {
+  childResources,
+  kernelCredentials,
+  kernelResources,
+} from '../../platform/native/program-credentials';
 
 type TaskPrivileges = Pick<TaskStart__Output, 'credentials' | 'limits'>;
 
@@ -58,7 +62,7 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<Ta
     limits,
     credentials: encodeControl('RunAs', {
       credentials: { ...credentials.value, hasFilter },
-      resources: kernelResources(procTexts),
+      resources: childResources(kernelResources(procTexts)),
       cgroups: callerCgroup === undefined ? [] : [callerCgroup],
       umask: Number.parseInt(/^Umask:\t([0-7]+)$/m.exec(procTexts.status)?.[1] ?? '77', 8),
     }),

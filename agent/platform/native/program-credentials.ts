@@ -25,6 +25,7 @@ export interface VerifiedLaunch {
 
 const CAN_SET_SECUREBITS = 1n << 8n; // CAP_SETPCAP
 const UNLIMITED = 2n ** 64n - 1n;
+const RESET_ON_FORK = 0x40000000;
 const FIELD = { nice: 19, priority: 40, policy: 41 } as const; // field numbers of /proc/PID/stat; see proc(5)
 
 /**
@@ -112,7 +113,8 @@ export function kernelResources({
   stat,
   limits,
   oomScoreAdj,
-}: Pick<ProcessSnapshot, 'stat' | 'limits' | 'oomScoreAdj'>): ResourceSettings {
+  resetsOnFork,
+}: Pick<ProcessSnapshot, 'stat' | 'limits' | 'oomScoreAdj' | 'resetsOnFork'>): ResourceSettings {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const field = (number: number): number => Number(fields[number - 3] ?? 0);
   const rows = limits
@@ -124,10 +126,19 @@ export function kernelResources({
   return {
     limits: rows.map(([, soft, hard]) => ({ soft: value(soft), hard: value(hard) })),
     nice: field(FIELD.nice),
-    policy: field(FIELD.policy),
+    policy: field(FIELD.policy) | (resetsOnFork === true ? RESET_ON_FORK : 0),
     priority: field(FIELD.priority),
     oomScoreAdj: Number(oomScoreAdj),
   };
+}
+
+/** Returns the settings that a child of a process with the settings `parent` gets; see sched(7). */
+export function childResources(parent: ResourceSettings): ResourceSettings {
+  if ((parent.policy & RESET_ON_FORK) === 0) return parent;
+  const isRealTime = parent.priority > 0;
+  return isRealTime
+    ? { ...parent, policy: 0, priority: 0, nice: 0 }
+    : { ...parent, policy: parent.policy & ~RESET_ON_FORK, nice: Math.max(parent.nice, 0) };
 }
 
 function statusField(status: string, key: string): string {

@@ -1,6 +1,7 @@
 // Reads the /proc files that describe the credentials and limits of a process. For remote exec, the agent
 // uses this snapshot to start a program on another node with the same settings as the requesting process.
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { readLockedFile, readStatusFile } from './exec-locked-entries';
 import { attempt, readLoginUid, readProcLink } from './proc';
 
@@ -10,6 +11,8 @@ export interface ProcessSnapshot {
   readonly limits: string;
   readonly oomScoreAdj: string;
   readonly cwd: string;
+  /** Whether the main thread has SCHED_RESET_ON_FORK. Undefined before `loadSchedulingPolicy`. */
+  readonly resetsOnFork?: boolean | undefined;
   /** Undefined if the kernel has no login UIDs. */
   readonly loginUid?: number | undefined;
   /**
@@ -17,6 +20,15 @@ export interface ProcessSnapshot {
    * when the other files were read.
    */
   readonly status: string;
+}
+
+let resetsOnFork: ((pid: number) => boolean) | undefined;
+
+/** Loads the addon that reads SCHED_RESET_ON_FORK. A root agent must call this function before any snapshot. */
+export function loadSchedulingPolicy(nativeDirectory: string): void {
+  const addon = { exports: {} };
+  process.dlopen(addon, join(nativeDirectory, 'krg-scheduling-policy.node'));
+  resetsOnFork = addon.exports as typeof resetsOnFork;
 }
 
 /**
@@ -29,6 +41,7 @@ export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
   if (stat === undefined) return undefined;
   const snapshot = attempt(() => ({
     stat,
+    resetsOnFork: resetsOnFork?.(pid), // after stat, because a user can set the flag but not clear it
     limits: read('limits'),
     oomScoreAdj: read('oom_score_adj').trim(),
     cwd: readProcLink(pid, 'cwd') ?? '/',

@@ -1,0 +1,31 @@
+// Tests that the processes that krg starts for a user do not make a granted priority inheritable. rtkit raises a
+// priority only together with SCHED_RESET_ON_FORK, which /proc does not show.
+import { ATTACKER, setprivFor } from '../helpers/attacker';
+import type { Lab } from '../helpers/lab';
+import { sharedLab } from '../helpers/shared-lab';
+
+// Prints the nice values of the task and of its child.
+const TASK = `import { execSync } from 'node:child_process';
+  export default { init: () => 0, run: () => String(execSync('echo $(ps -o nice= $PPID) $(nice)')).trim() };`;
+let lab: Lab;
+
+beforeAll(async () => {
+  lab = await sharedLab();
+  await lab.output('n1', ['sh', '-c', 'cat >/run/priority-task.mjs'], { stdin: TASK });
+});
+
+function runWithNice(flags: readonly string[], command: readonly string[]): Promise<string> {
+  const raise = `exec chrt ${flags.join(' ')} -o 0 nice -n $((-5 - $(nice))) "$@"`;
+  return lab.output('n1', ['sh', '-c', raise, 'sh', ...setprivFor(ATTACKER), ...command], { cwd: '/' });
+}
+
+test.each([
+  ['with', ['--reset-on-fork'], { program: '-5 0', task: '0 0' }],
+  ['without', [], { program: '-5 -5', task: '-5 -5' }],
+])('passes a priority on as the kernel does %s SCHED_RESET_ON_FORK', async (_name, flags, expected) => {
+  const report = 'echo $(cut -d" " -f19 /proc/$$/stat) $(nice)';
+  expect({
+    program: await runWithNice(flags, ['krgrun', '--node', 'n2', 'sh', '-c', report]),
+    task: await runWithNice(flags, ['krgrun', '--node', 'n2', '--task', '/run/priority-task.mjs']),
+  }).toEqual(expected);
+});
