@@ -1,7 +1,8 @@
 // Checks whether a user may restart a checkpoint. A checkpoint records the credentials that the program had
 // at the time, so a restart must not give the caller any privilege that the calling process lacks now.
 import { refusal, type UserCredentials__Output, type Refusal } from '../../proto';
-import { attempt, readProcLink } from '../platform/linux/proc/proc';
+import { ok, refuse, type Result } from '../../proto/errors';
+import { attempt, NO_USER, readProcLink } from '../platform/linux/proc/proc';
 import { readProcessSnapshot } from '../platform/linux/proc/process-snapshot';
 import { treeUser } from '../platform/linux/proc/credentials';
 import type { Manifest } from './store';
@@ -39,6 +40,20 @@ export function checkStatusMayRestart(
     return refusal('restart-caller-confined', { pid, comm });
   const [file] = rootOpened;
   return file === undefined ? undefined : refusal('restart-restricted-file', { pid, comm, path: file.path });
+}
+
+/**
+ * Returns the manifest for a restart by a caller with the audit login UID `callerLoginUid`. A process without a login
+ * UID may choose any, so such a program gets the caller's. CRIU cannot replace another user's login UID. Pure.
+ */
+export function withCallerLogin(manifest: Manifest, callerLoginUid: number): Result<Manifest> {
+  const { pid, comm, user } = manifest;
+  const recorded = user?.loginUid;
+  if (user === null || recorded === undefined || [recorded, NO_USER].includes(callerLoginUid))
+    return ok(manifest);
+  return recorded === NO_USER
+    ? ok({ ...manifest, user: { ...user, loginUid: callerLoginUid } })
+    : refuse('restart-needs-privilege', { pid, comm, privilege: `the login UID ${recorded}` });
 }
 
 /**

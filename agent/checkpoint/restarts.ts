@@ -43,7 +43,7 @@ import {
   type Manifest,
 } from './store';
 import { checkPathOwners } from '../migration/common/path-owners';
-import { checkCallerMayRestart } from './restart-permissions';
+import { checkCallerMayRestart, withCallerLogin } from './restart-permissions';
 import type { RunClient } from '../scheduling/remote-exec/run-client';
 import type { Caller } from '../platform/native/peer-credentials';
 import type { NodeProcess } from '../platform/linux/process-table';
@@ -64,7 +64,7 @@ import { KeyedMutex } from '../platform/daemon/keyed-mutex';
 import { allowsFailover } from '../platform/daemon/record-store';
 import { restartOffsets } from '../platform/linux/proc/clocks';
 import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
-import { readStat } from '../platform/linux/proc/proc';
+import { readLoginUid, readStat } from '../platform/linux/proc/proc';
 import { anyUserRef, hasPid } from '../platform/linux/proc/process-ref';
 import { whyAccountRefused } from '../platform/native/account-check';
 import { whyOtherAccount } from '../platform/linux/user-names';
@@ -193,11 +193,13 @@ export class Restarts {
       if (!found.ok) return found.error;
       const denial = checkCallerMayRestart(found.value.manifest, outerPid);
       if (denial !== undefined) return denial;
+      const manifest = withCallerLogin(found.value.manifest, readLoginUid(outerPid) ?? uid);
+      if (!manifest.ok) return manifest.error;
       const callerCgroup = this.agent.cgroups.plainPathOf(outerPid);
       const recordParent = this.agent.cgroups.recordParentOf(outerPid);
       // The caller can exit, and let a process in another cgroup take the PID. Do not use the PID below.
       if (!hasPid(anyUserRef(process))) return refusal('caller-not-on-node');
-      const prepared = await this.prepare(found.value, recordParent);
+      const prepared = await this.prepare({ ...found.value, manifest: manifest.value }, recordParent);
       if (!prepared.ok) return prepared.error;
       const { images, args } = prepared.value;
       await this.spawnRestart(client, [`from=${callerCgroup ?? ''}`, ...args]).finally(() =>

@@ -203,7 +203,7 @@ export const CHECKPOINT_REFUSALS = {
     kind: 'not-permitted',
     message: ({ pid, comm, privilege }: { pid: number; comm: string; privilege: string }) =>
       `${pid} (${comm}) ran with ${privilege}, which you do not have`,
-    summary: 'The process had a group or capability that the caller lacks.',
+    summary: 'The process had a group, capability or login UID that the caller lacks.',
     remedy: 'Ask root to restart the checkpoint.',
   },
   'restart-tainted': {

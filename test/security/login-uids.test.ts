@@ -60,6 +60,24 @@ for step in "0123":
 );
 
 test.each([
+  [NO_LOGIN, { stdout: `${ATTACKER}\n` }],
+  [COLLEAGUE, { stdout: '', stderr: expect.stringContaining(`the login UID ${COLLEAGUE}`) }],
+])('does not return the login UID %d to a later session in a restart', async (loginUid, expected) => {
+  const start = `cd $(mktemp -d)
+    python3 -uSc '
+import os, time
+open("ready", "w").close()
+while not os.path.exists("go"): time.sleep(0.01)
+print(open("/proc/self/loginuid").read())' </dev/null >out 2>&1 &
+    until [ -e ready ]; do sleep 0.02; done
+    checkpoint --kill $! >/dev/null; wait; touch go; printf '%s %s' $PWD $!`;
+  const [directory, pid] = (await inSession(loginUid, start)).stdout.split(' ');
+  expect(await inSession(ATTACKER, `restart ${pid} >/dev/null; cat ${directory}/out`)).toMatchObject(
+    expected,
+  );
+});
+
+test.each([
   ['criu-dump', 'n1'],
   ['criu-restore', 'n2'],
 ])("does not let a user's CRIU choose its login UID at %s", async (name, node) => {
