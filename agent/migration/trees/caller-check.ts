@@ -15,6 +15,7 @@ import {
   type Access,
   type SecurityContext,
 } from '../../platform/linux/proc/confinement';
+import { readStatus } from '../../platform/linux/proc/proc';
 import { readStartTicksOf } from '../../platform/linux/proc/process-ref';
 import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import {
@@ -38,11 +39,15 @@ const NOBODY = 65_534;
 
 export class CallerCheck {
   private readonly own: SecurityContext;
+  /** The number of seccomp filters that all processes have inherited, as from a container's runtime. */
+  private readonly commonFilters: number;
 
   constructor(private readonly agent: Dependencies) {
     const own = readSecurityContext(process.pid);
     if (own === undefined) throw new Error("cannot read the agent's security context from /proc");
     this.own = own;
+    // The agent's own count would include the filters of its systemd unit, which other services do not share.
+    this.commonFilters = Math.min(own.seccompFilters, readStatus(1)?.seccomp.filters ?? 0);
   }
 
   /** Returns the caller behind a new connection. A permission, once granted, lasts as long as the connection. */
@@ -197,7 +202,7 @@ export class CallerCheck {
   }
 
   private hasAddedFilter({ seccompFilters }: SecurityContext): boolean {
-    return seccompFilters > this.own.seccompFilters;
+    return seccompFilters > this.commonFilters;
   }
 
   // The agent records krgrun's filter only for a process that passed this check, and the filter keeps the
