@@ -1,5 +1,5 @@
-// Tests that a process cannot leave its service's cgroup through the cgroups that the agent creates for it: the
-// freeze cgroup of a migration, and the cgroup that records its capabilities.
+// Tests that a process cannot leave a service's cgroup through the agent's own cgroups: the freeze cgroup of a
+// migration, and the cgroup of a capability record.
 import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
@@ -22,8 +22,8 @@ beforeAll(async () => {
   lab = await startLab();
 });
 
-test('does not move a confined process that keeps changing its PID out of its cgroup', async () => {
-  // Each process is replaced by a sibling at once, and reports if it is outside its cgroup.
+test('keeps a process with a changing PID in a restricted cgroup', async () => {
+  // Each process is replaced by a sibling at once, and reports an escape from the cgroup.
   const hopper = `
 import ctypes, os, time
 os.write(1, b"%d\\n" % os.getppid())

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { startLab, type Lab } from '../helpers/lab';
 
-// Leases the files in its arguments, and prints after a line of input how many leases remain.
+// Leases the files named in argv, and prints after a line of input how many leases remain.
 const LEASE = `
 import fcntl, os, signal, sys
 signal.signal(signal.SIGIO, signal.SIG_IGN)
@@ -36,7 +36,7 @@ beforeAll(async () => {
   mount = await shell('findmnt -nt cgroup2 -o TARGET | tail -1');
 });
 
-test('checkpoints a process without waiting for the files of its delegated cgroup', async () => {
+test('checkpoints a process without waiting for the files of a delegated cgroup', async () => {
   const cgroup = `${mount}/delegated`;
   await shell(`mkdir ${cgroup}; chown -R ${ATTACKER} ${cgroup}`);
   const line = `echo $$ >${cgroup}/cgroup.procs; exec "$@" sh -c 'echo $$; exec sleep 600'`;
@@ -51,8 +51,8 @@ test('checkpoints a process without waiting for the files of its delegated cgrou
   await shell(`kill ${pid}`);
 });
 
-test('does not wait for the lent freezer of a dump', async () => {
-  const cgroup = `${mount}/lent`;
+test('does not wait for the delegated freezer of a dump', async () => {
+  const cgroup = `${mount}/freezer`;
   const call = (statement: string): Promise<string> => {
     const module = join(__dirname, '../../dist/agent/platform/linux/cgroups');
     return lab.output('n1', [process.execPath, '-e', `require('${module}').Cgroups.${statement}`]);

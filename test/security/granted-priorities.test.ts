@@ -1,5 +1,6 @@
 // Tests that the processes that krg starts for a user do not make a granted priority inheritable. rtkit raises a
 // priority only together with SCHED_RESET_ON_FORK, which /proc does not show.
+import { childResources } from '../../agent/platform/native/program-credentials';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { sharedLab } from '../helpers/shared-lab';
@@ -28,4 +29,10 @@ test.each([
     program: await runWithNice(flags, ['krgrun', '--node', 'n2', 'sh', '-c', report]),
     task: await runWithNice(flags, ['krgrun', '--node', 'n2', '--task', '/run/priority-task.mjs']),
   }).toEqual(expected);
+});
+
+test('gives a task the normal policy if the real-time caller has SCHED_RESET_ON_FORK', () => {
+  const [roundRobin, resetOnFork] = [2, 0x4000_0000];
+  const caller = { limits: [], nice: 5, policy: roundRobin | resetOnFork, priority: 20, oomScoreAdj: 0 };
+  expect(childResources(caller)).toEqual({ ...caller, nice: 0, policy: 0, priority: 0 });
 });

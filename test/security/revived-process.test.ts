@@ -84,7 +84,7 @@ const DEVICES = '/sys/fs/cgroup/devices';
 if (!existsSync(DEVICES)) console.warn('krg-skip-ok: this machine has no cgroup v1 controller for devices');
 
 (existsSync(DEVICES) ? test : test['skip'])(
-  'does not believe the v1 cgroup that the kernel shows for an exited main thread',
+  'does not trust the v1 cgroup that the kernel shows for an exited main thread',
   async () => {
     const own = join(DEVICES, devicesPathIn(readFileSync('/proc/self/cgroup', 'utf8')) ?? '');
     const cgroup = mkdtempSync(join(own, 'krg-test-'));

@@ -6,9 +6,9 @@ import { readStatText } from '../../platform/linux/proc/exec-locked-entries';
 import { attempt, readProcFile } from '../../platform/linux/proc/read-text';
 import type { Bits64, ResourceSettings } from '../../platform/native/control';
 import { kernelResources } from '../../platform/native/program-credentials';
+import { RESET_ON_FORK } from '../../platform/linux/proc/proc';
 
 const RLIMIT_NOFILE = 7;
-const RESET_ON_FORK = 0x40000000; // a flag of the policy, which /proc does not show
 const UNLIMITED = -1;
 const DEPUTY_DESCRIPTORS = 509; // as in native/deputy/main.c
 

@@ -3,7 +3,7 @@
 // node therefore reads them from the kernel and not from the images, which a user's CRIU may have written.
 import { readLockedFile } from '../linux/proc/exec-locked-entries';
 import type { ThreadScheduling__Output } from '../../../proto';
-import { attempt, listTasks } from '../linux/proc/proc';
+import { attempt, listTasks, RESET_ON_FORK } from '../linux/proc/proc';
 import { readProcFile } from '../linux/proc/read-text';
 import { readSignals } from '../linux/proc/threads';
 import { bytesIn, numberIn } from './image-format';
@@ -14,7 +14,6 @@ const STAT = { first: 3, nice: 19, priority: 40, policy: 41 } as const; // field
 const CORE_THREAD = 5; // core_entry and thread_core_entry of CRIU's images/core.proto
 const THREAD_POLICY = 4;
 const REAL_TIME = new Set([1, 2]); // SCHED_FIFO, SCHED_RR
-const RESET_ON_FORK = 0x40000000;
 
 type Attributes = Omit<ThreadScheduling__Output, 'tid'>;
 

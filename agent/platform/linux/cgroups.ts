@@ -260,8 +260,8 @@ export class Cgroups {
    * (EBUSY, EOPNOTSUPP, or limits that a user has set), the next ancestor is tried. The last resort is a
    * cgroup below MOUNT/krg. The descendants of a guest or of a task stay in that guest's or task's cgroup.
    *
-   * @returns false if the process is in a delegated cgroup that cannot hold the record. The process never leaves
-   *   that cgroup, because the cgroup's owner can make the kernel refuse.
+   * @returns false if the process is in a delegated cgroup that cannot hold the record. No ancestor is tried
+   *   then, because the owner could provoke the failure to escape the delegated cgroup's limits.
    */
   assignRecord(name: string, process: StartedProcess): boolean {
     const pid = process.outerPid;
@@ -643,8 +643,8 @@ export class Cgroups {
   }
 
   /**
-   * Thaws a cgroup. A missing cgroup is not an error, because its processes were killed. Neither is a user's lease on
-   * a delegated freezer, because that user can freeze and thaw the cgroup anyway.
+   * Thaws a cgroup. A missing cgroup is not an error, because the cgroup's processes were killed. A file lease on
+   * a delegated freezer is ignored too, because the lease's holder can freeze and thaw the cgroup anyway.
    */
   static thaw(path: string): void {
     try {

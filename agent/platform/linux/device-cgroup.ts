@@ -15,7 +15,8 @@ const recentResults = new Map<string, Promise<boolean>>();
 /**
  * Returns a function that tells whether a process's v1 cgroup denies devices that the agent's cgroup permits. The
  * result may be a few seconds old. The function rejects if the cgroup cannot be examined, or if the process's main
- * thread is exiting or gone. Use one function only for processes that already exist.
+ * thread is exiting or gone. The function caches a list of
+ * processes, so create a new function for any process that starts later.
  */
 export function createDeviceCheck(): (outerPid: number) => Promise<boolean> {
   const agentPath = readDevicesPath(process.pid);

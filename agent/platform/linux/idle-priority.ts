@@ -8,13 +8,12 @@ import { refusal, type Refusal } from '../../../proto/errors';
 import { homeOf } from '../../../proto/pid';
 import type { Config } from '../config/config';
 import { Cgroups, IDLE_CGROUP } from './cgroups';
-import { attempt } from './proc/proc';
+import { attempt, RESET_ON_FORK } from './proc/proc';
 import { identifyProcesses } from './proc/process-ref';
 import { readMountTable } from './proc/read-text';
 
 const RLIMIT_RTPRIO = 14;
 const REAL_TIME_POLICIES = new Set([1, 2, 6]); // SCHED_FIFO, SCHED_RR, SCHED_DEADLINE
-const RESET_ON_FORK = 0x40000000;
 /** Each file exists only with one cgroup version and one I/O scheduler. */
 const IO_SETTINGS = {
   'io.prio.class': 'idle',

@@ -85,7 +85,8 @@ interface CgroupContext {
 /**
  * Returns a function that checks whether a process's cgroups have a BPF program or a device rule that the agent's
  * cgroups lack. The result may be a few seconds old. The function never rejects, and returns an error for a process
- * that has exited. Use one function only for processes that already exist.
+ * that has exited. The function caches a list of
+ * processes, so create a new function for any process that starts later.
  */
 export function createCgroupProbe(context: CgroupContext): (outerPid: number) => Promise<ProbeResult> {
   let hasDeviceRestrictions: ReturnType<typeof createDeviceCheck> | undefined;

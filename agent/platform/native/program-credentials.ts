@@ -16,6 +16,7 @@ import {
 } from './control';
 import { HARMLESS_CAPABILITIES } from '../linux/proc/credentials';
 import type { ProcessSnapshot } from '../linux/proc/process-snapshot';
+import { RESET_ON_FORK } from '../linux/proc/proc';
 
 /** A launch specification in which every privilege has been confirmed by the kernel. */
 export interface VerifiedLaunch {
@@ -25,7 +26,6 @@ export interface VerifiedLaunch {
 
 const CAN_SET_SECUREBITS = 1n << 8n; // CAP_SETPCAP
 const UNLIMITED = 2n ** 64n - 1n;
-const RESET_ON_FORK = 0x40000000;
 const FIELD = { nice: 19, priority: 40, policy: 41 } as const; // field numbers of /proc/PID/stat; see proc(5)
 
 /**

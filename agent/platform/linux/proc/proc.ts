@@ -158,6 +158,8 @@ export const MAX_WATCHED = 32;
 export const TICK_MS = 10;
 const PAGE_BYTES = 4096;
 const NOBODY = 65_534;
+/** SCHED_RESET_ON_FORK, a flag of the scheduling policy that /proc does not show. */
+export const RESET_ON_FORK = 0x4000_0000;
 /** The UID -1, which as a login UID means that the process has none. */
 export const NO_USER = 0xffff_ffff;
 const uptime = new OpenProcFile('/proc/uptime');
