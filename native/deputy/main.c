@@ -423,24 +423,26 @@ _Noreturn static void exit_by_signal(int signal_number) {
 
 /*
  * Forks the stream holder, a child that keeps relaying the streams for the guest's surviving children after
- * the deputy has exited. Sets `is_stream_holder` in the child. Returns without a child if the user stays at
- * the process limit for all attempts.
+ * the deputy has exited. Sets `is_stream_holder` in the child. Returns the result of fork(2), which is -1 if
+ * the user stays at the process limit for all attempts.
  */
-static void fork_stream_holder(struct deputy *deputy) {
+static pid_t fork_stream_holder(struct deputy *deputy) {
     struct timespec delay = {0, FORK_RETRY_NS};
     pid_t child = fork();
+    if (child < 0) sentinel_stop(&deputy->sentinel, &deputy->signals); /* frees a slot below the limit */
     for (int attempts = 1; child < 0 && attempts < FORK_ATTEMPTS; attempts++) {
         nanosleep(&delay, NULL);
         child = fork();
     }
     if (child != 0) {
         deputy->keep_append_mask = UINT64_MAX; /* the guest's children may keep writing */
-        return;
+        return child;
     }
     prctl(PR_SET_NAME, "krg-deputy");
     deputy->is_stream_holder = true;
     deputy->guest_exited = false;
     deputy->signals.group_only = true;
+    return 0;
 }
 
 static void exit_stream_holder_if_done(struct deputy *deputy) {
@@ -465,10 +467,17 @@ void exit_if_done(struct deputy *deputy) {
     if (!deputy->guest_exited || !is_output_flushed(&deputy->relay.streams)) return;
     home_tty_work(&deputy->tty);
     home_tty_release(&deputy->tty, &deputy->relay.streams);
-    sentinel_stop(&deputy->sentinel, &deputy->signals);
     relay_send(&deputy->relay);
-    if (has_open_streams(&deputy->relay.streams)) fork_stream_holder(deputy);
-    if (deputy->is_stream_holder) return;
+    /*
+     * The holder starts before the sentinel exits, so that a program that signals all processes of the cgroup
+     * one by one, such as systemd, always finds a process that represents the guest's children.
+     */
+    pid_t holder = has_open_streams(&deputy->relay.streams) ? fork_stream_holder(deputy) : -1;
+    if (holder <= 0) {
+        sentinel_stop(&deputy->sentinel, &deputy->signals);
+        relay_send(&deputy->relay);
+    }
+    if (holder == 0) return;
     home_files_finish(deputy);
     int status = (int)deputy->exit_status;
     if (WIFSIGNALED(status)) exit_by_signal(WTERMSIG(status));

@@ -147,11 +147,20 @@ move(shell.pid, "n3") # the orphaned sleep stays on n2
 print(wait(shell.pid, 4), os.path.dirname(place(shell.pid)), looks)
 open(job + "/cgroup.kill", "w").write("1")
 print(shell.wait(), wait(shell.pid, 0))
-def signal_all(number): # as systemctl stop does
-    for folder, _, _ in os.walk(job):
-        for pid in open(folder + "/cgroup.procs").read().split():
-            try: os.kill(int(pid), number)
+# Like systemctl stop, signals one process at a time and lists the cgroup again until no new process appears. The pause
+# lets the shell exit before its sentinel is signaled, so that the signal must pass through the stream holder.
+def signal_all(number):
+    def members():
+        for folder, _, _ in os.walk(job):
+            try: yield from map(int, open(folder + "/cgroup.procs").read().split())
+            except OSError: pass # the agent has removed the cgroup
+    signaled = set()
+    while pending := [pid for pid in members() if pid not in signaled]:
+        for pid in pending:
+            signaled.add(pid)
+            try: os.kill(pid, number)
             except ProcessLookupError: pass
+            time.sleep(0.1)
 shell = start(job + "/step", "krgrun", "bash", "-c", SCRIPT)
 wait(shell.pid, 1)
 move(shell.pid, "n2")
