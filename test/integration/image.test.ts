@@ -56,6 +56,19 @@ describe('additions to the image', () => {
   });
 });
 
+test.each([
+  ['make-image', ['/nonexistent'], '/nonexistent is not a regular file'],
+  ['make-stick', ['/dev/null', ''], 'vmlinuz'],
+])('%s needs no work directory in the shared /var/tmp', (script, args, laterFailure) => {
+  const command = 'mount --bind "$0" "$0" && mount --rbind -o ro /var/tmp /var/tmp && exec "$@"';
+  const { stderr } = spawnSync(
+    'unshare',
+    ['--mount', 'sh', '-c', command, folder.path, join(SCRIPTS, script), `${folder.path}/image`, ...args],
+    { encoding: 'utf8' },
+  );
+  expect(stderr).toContain(laterFailure);
+});
+
 test('includes network drivers and no disk drivers', () => {
   const offered = [
     'drivers/net/ethernet/realtek/r8169',

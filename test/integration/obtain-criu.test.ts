@@ -106,6 +106,7 @@ test.each<[string, Machine]>([
   ['after apt-get update', { prologue: 'apt-get -qq update' }],
   ['before any apt-get update', { sources: `deb file:/nowhere stable main\n${NOBLE_SOURCES}` }],
   ['from a chosen mirror', { sources: '', env: { KRG_CRIU_MIRROR: MIRROR } }],
+  ["without a work directory in the machine's /tmp", { env: { TMPDIR: '/nonexistent' } }],
   ['past unsuitable suites', { env: { KRG_CRIU_SUITES: 'absent noble questing resolute' } }],
 ])('Ubuntu gets the tested CRIU, and neither an older nor a newer one, %s', (_, machine) => {
   expect(installCriu(machine)).toEqual(INSTALLED);
