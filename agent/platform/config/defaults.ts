@@ -220,7 +220,7 @@ const DEFAULTS_TABLE = {
       "whether remote processes keep this node's addresses, ports, localhost services and connections; false gives them the remote node's network",
     ),
     hidden: withReason(
-      ['~/.ssh', '~/.gnupg', '~/.local/share/keyrings', '~/.password-store', '/etc/krg'],
+      ['~/.ssh', '~/.gnupg', '~/.local/share/keyrings', '~/.password-store', '~/.krg', '/etc/krg'],
       "paths that other nodes can never access, by default those that hold keys; ~ is the home directory of the process's user",
     ),
     public: withReason(

@@ -36,7 +36,13 @@ const isRoutine = (kind: JournalEntry['kind']): boolean => kind === 'decision' |
 
 /** Creates the agent's logger. KRG_LOG sets the level, which defaults to info. */
 export function createLogger(nodeName: string): Logger {
-  return pino({ level: process.env.KRG_LOG ?? 'info', base: { node: nodeName } }, { write: writeLog });
+  const write = (line: string): void => writeLog(escapeControls(line));
+  return pino({ level: process.env.KRG_LOG ?? 'info', base: { node: nodeName } }, { write });
+}
+
+/** Escapes DEL and the C1 control characters in JSON text. JSON allows them, but a terminal would obey them. */
+export function escapeControls(json: string): string {
+  return json.replace(/[\u007f-\u009f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);
 }
 
 /** Keeps the newest events of this node in memory, and also writes each event to the log. */

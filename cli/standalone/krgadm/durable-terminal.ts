@@ -1,6 +1,6 @@
 // Lets krgadm's maintenance commands (reboot, upgrade, image update) survive the loss of the administrator's
 // terminal or SSH connection, so that no node is left halfway through maintenance.
-import { appendFileSync } from 'node:fs';
+import { appendFileSync, closeSync, constants, openSync } from 'node:fs';
 import { formatError, type Terminal } from '../../in-agent/command';
 
 const LOG = '/var/log/krgadm.log';
@@ -55,7 +55,14 @@ export async function withDurableTerminal<T>(
 // Appends to the log file. Errors are ignored, because without a terminal there is nowhere to report them.
 function appendToLog(text: string): void {
   try {
-    appendFileSync(LOG, text, { mode: 0o600 });
+    // On some systems, the group syslog can write /var/log, and so plant a symbolic link or a FIFO.
+    const { O_WRONLY, O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK } = constants;
+    const fd = openSync(LOG, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK, 0o600);
+    try {
+      appendFileSync(fd, text);
+    } finally {
+      closeSync(fd);
+    }
   } catch {
     // The maintenance continues without a log.
   }

@@ -1,6 +1,6 @@
 // Tests the agent's journal, a bounded list of recent events that one kind of entry must not be able to
 // flood.
-import { Journal, type Logger } from '../../../../../agent/platform/daemon/log';
+import { escapeControls, Journal, type Logger } from '../../../../../agent/platform/daemon/log';
 
 test('does not let repeated refusals evict other entries', () => {
   const journal = new Journal(1, { info: () => undefined } as unknown as Logger);
@@ -29,4 +29,11 @@ test('keeps only the start of the names and reasons that a user has chosen', () 
   const long = 'x'.repeat(100_000);
   journal.add('migration', long, undefined, { pid: 65_601, comm: long, reason: long });
   expect(JSON.stringify(journal.last(0)).length).toBeLessThan(3000);
+});
+
+test('escapes the control characters that JSON allows, and keeps the value', () => {
+  const name = 'a\u009b2J\u007f\\\u0085é';
+  const escaped = escapeControls(JSON.stringify(name));
+  expect(escaped).toMatch(/^[ -~é]*$/);
+  expect(JSON.parse(escaped)).toBe(name);
 });
