@@ -78,3 +78,37 @@ if not ctypes.CDLL(None).syscall(56, 0x4000 | 17, 0, 0, 0, 0): time.sleep(600) #
   await shell(`kill -KILL ${pid} $(pgrep -P ${pid})`);
   expect(cgroup).toMatch(/^\/slice\/waiting\/[^/]+$/);
 });
+
+test('refuses a frozen tree with a process outside the freeze cgroup', async () => {
+  // The agent freezes the tree repeatedly while it waits for the vfork child.
+  const program = `
+import ctypes, os, time
+sibling = os.fork()
+if sibling and not ctypes.CDLL(None).syscall(56, 0x4000 | 17, 0, 0, 0, 0): # clone(CLONE_VFORK | SIGCHLD)
+    print(os.getppid(), sibling, flush=True)
+    while not os.path.exists("/run/end-vfork"): time.sleep(0.01)
+    os.execlp("sleep", "sleep", "600")
+time.sleep(600)`;
+  // Root moves the sibling out after the first freeze, when the agent has finished gathering the tree.
+  const saboteur = `
+import select, subprocess, sys, time
+mount, pid, sibling = sys.argv[1:]
+migrate = subprocess.Popen(["migrate", pid, "n2"])
+while "freeze-" not in (path := open(f"/proc/{sibling}/cgroup").read().split("0::")[1].strip()):
+    if migrate.poll() is not None: sys.exit(1)
+    time.sleep(0.01)
+events = open(mount + path + "/cgroup.events")
+events.read()
+select.select([], [], [events])
+open(mount + "/slice/evading/cgroup.procs", "w").write(sibling)
+open("/run/end-vfork", "w").close()
+migrate.wait()`;
+  const line = `${enterService('evading')}; exec ${AS_USER} /usr/bin/python3 -c "$0"`;
+  const run = lab.spawn('n1', ['bash', '-c', line, program], { cwd: '/', stdin: '' });
+  const [, pid, sibling] = await run.waitForOutput(/^(\d+) (\d+)\n/);
+  const { stderr } = await shell(
+    `/usr/bin/python3 -c '${saboteur}' $(findmnt -nt cgroup2 -o TARGET | tail -1) ${pid} ${sibling}
+    kill -KILL ${pid} $(pgrep -P ${pid})`,
+  );
+  expect(stderr).toContain('[forks-too-fast]');
+});
