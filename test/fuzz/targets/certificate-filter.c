@@ -29,6 +29,7 @@ static bool names_field_type(const unsigned char *message, size_t length) {
 
 static bool must_reject(const unsigned char *message, size_t length) {
     if ((flags & (IS_SENT | IS_ALERT)) != 0 || length <= SSL3_HM_HEADER_LENGTH) return false;
+    if ((flags & IS_MEMBER) != 0 && length > MAX_MEMBER_MESSAGE_BYTES) return true;
     switch (message[0]) {
     case SSL3_MT_NEWSESSION_TICKET: return ++tickets > MAX_SESSION_TICKETS;
     case SSL3_MT_CERTIFICATE:
