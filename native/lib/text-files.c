@@ -38,7 +38,8 @@ static int write_and_close(int fd, const char *text) {
 }
 
 int write_text(const char *path, const char *text) {
-    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    /* The owner of a delegated cgroup's file can take a lease, for which a blocking open waits 45 s. */
+    int fd = open(path, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
     return fd < 0 ? -1 : write_and_close(fd, text);
 }
 

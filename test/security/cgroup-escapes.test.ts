@@ -7,6 +7,7 @@ import { startLab, type Lab } from '../helpers/lab';
 import type { CommandResult } from '../helpers/running';
 
 const CONFINE = `python3 ${join(__dirname, '../fixtures/confine.py')}`;
+const DIST = join(__dirname, '../../dist/agent');
 const AS_USER = setprivFor(ATTACKER).join(' ');
 
 let lab: Lab;
@@ -111,4 +112,56 @@ migrate.wait()`;
     kill -KILL ${pid} $(pgrep -P ${pid})`,
   );
   expect(stderr).toContain('[forks-too-fast]');
+});
+
+describe('a process whose cgroup refuses its return', () => {
+  const leaser = `
+import fcntl, os, signal, time
+signal.signal(signal.SIGIO, signal.SIG_IGN)
+fcntl.fcntl(os.open(os.environ["service"] + "/cgroup.procs", os.O_RDONLY), fcntl.F_SETLEASE, fcntl.F_RDLCK)
+print("leased", flush=True)
+time.sleep(600)`;
+
+  /** Runs `command PID` as root for a process in the new service `name`, and returns the process's cgroup. */
+  async function cgroupAfter(name: string, command: string): Promise<string> {
+    const { stdout } = await shell(`${enterService(name)}
+      ${AS_USER} sleep 600 </dev/null >/dev/null 2>&1 & pid=$!
+      exec 3< <(exec ${AS_USER} /usr/bin/python3 -c '${leaser}'); leaser=$!; read -u 3
+      until [ "$(cat /proc/$pid/comm)" = sleep ]; do sleep 0.01; done
+      ${command} >&2
+      kill -0 $pid && grep -qv ') Z' /proc/$pid/stat && sed -n 's/^0:://p' /proc/$pid/cgroup
+      kill $leaser $pid`);
+    return stdout;
+  }
+
+  test.each([
+    ['resumed', 'checkpoint $pid'],
+    ['deputy', 'migrate $pid n2'],
+  ])('stays inside the delegated cgroup: %s', async (name, command) => {
+    expect(await cgroupAfter(name, command)).toMatch(new RegExp(`^/slice/${name}/krg-returned-\\w+\n$`));
+  });
+
+  test('is killed if the delegated cgroup has no usable level', async () => {
+    expect(await cgroupAfter('unusable', 'echo 0 >$service/cgroup.max.descendants; checkpoint $pid')).toBe(
+      '',
+    );
+    expect((await shell('krgadm log')).stdout).toContain('because its owner has made its cgroup unusable');
+  });
+});
+
+test('also returns a process that enters the freeze cgroup during a rollback', async () => {
+  // On a node with one CPU, no real fork falls between the agent's listing and its moves.
+  const script = `
+    const { Cgroups } = require("${DIST}/platform/linux/cgroups");
+    const { returnToOrigins } = require("${DIST}/migration/source/return-to-origins");
+    const [freezer, origin, ...pids] = process.argv.slice(1);
+    const enter = () => pids.length > 0 && Cgroups.add(freezer, Number(pids.pop()));
+    const returnTo = (...args) => (enter(), new Cgroups().returnTo(...args));
+    enter();
+    returnToOrigins({ returnTo }, freezer, () => origin).then(console.log);`;
+  const { stdout } = await shell(`${enterService('forking')}; mkdir $service-freezer
+    sleep 600 >/dev/null 2>&1 & first=$!; sleep 600 >/dev/null 2>&1 & second=$!
+    ${process.execPath} -e '${script}' $service-freezer $service $first $second
+    grep -h ^0:: /proc/{$first,$second}/cgroup; kill -KILL $first $second`);
+  expect(stdout).toBe('true\n0::/slice/forking\n0::/slice/forking\n');
 });

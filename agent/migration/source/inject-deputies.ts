@@ -14,6 +14,7 @@ import {
   type FrozenTree,
   type FrozenTrees,
 } from './frozen-trees';
+import { returnToOrigins } from './return-to-origins';
 import { attempt, readStat } from '../../platform/linux/proc/proc';
 import { SANDBOX_PROGRAM_DIRECTORY } from '../../platform/linux/process-table';
 
@@ -203,7 +204,11 @@ async function runInjector(
   } catch (error) {
     return toInjectFailure(error);
   } finally {
-    for (const path of transitCgroups) Cgroups.remove(path);
+    for (const path of transitCgroups) {
+      // The owner of the origin can make krg-inject's own move fail. A later failure leaves the cgroup in place.
+      await returnToOrigins(cgroups, path, () => origin).catch(() => undefined);
+      Cgroups.remove(path);
+    }
   }
 }
 

@@ -19,6 +19,7 @@ import {
   type MemoryHolder,
 } from './frozen-trees';
 import { injectDeputies, type InjectFailure } from './inject-deputies';
+import { returnToOrigins } from './return-to-origins';
 import { settleSocketFiles } from './socket-files';
 import { resumeWaitsLocally } from './thread-waits';
 
@@ -72,8 +73,10 @@ export class SourceOutcome {
     try {
       if (sockets !== undefined) await settleSocketFiles(this.agent, tree, 'restore');
       await this.restoreInterruptedWaits(tree);
-      if (!isOriginal) await this.agent.guests.get(pid)?.resumeStreams();
-      this.resumeLocally(tree);
+      if (isOriginal) await this.leaveFreezeCgroup(tree);
+      else await this.agent.guests.get(pid)?.resumeStreams();
+      Cgroups.thaw(tree.freezeCgroup);
+      this.frozen.forget(tree);
     } catch (error) {
       this.agent.log.error({ pid, error: String(error) }, 'cannot resume a process tree');
     } finally {
@@ -81,16 +84,13 @@ export class SourceOutcome {
     }
   }
 
-  private resumeLocally(tree: FrozenTree): void {
-    const { isOriginal, origins } = tree.record;
-    if (isOriginal) {
-      for (const member of Cgroups.membersOf(tree.freezeCgroup)) {
-        const origin = origins[member.outerPid] ?? Object.values(origins)[0] ?? this.agent.cgroups.path('');
-        Cgroups.tryAdd(this.agent.cgroups.restoreOrigin(origin), member);
-      }
-    }
-    Cgroups.thaw(tree.freezeCgroup);
-    this.frozen.forget(tree);
+  private async leaveFreezeCgroup({ record, freezeCgroup }: FrozenTree): Promise<void> {
+    const { cgroups, journal } = this.agent;
+    const originOf = (outerPid: number): string =>
+      record.origins[outerPid] ?? Object.values(record.origins)[0] ?? cgroups.path('');
+    if (await returnToOrigins(cgroups, freezeCgroup, originOf)) return;
+    const text = `${record.pid} (${record.comm}) was killed, because its owner has made its cgroup unusable`;
+    journal.add('error', text, record);
   }
 
   // Errors are only logged, because a wait that ends early is better than a program that stays frozen.

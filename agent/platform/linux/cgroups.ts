@@ -8,6 +8,7 @@
 //
 // On a workstation, the cgroups of guests are below MOUNT/krg-idle/krg instead, under the same names. A CPU
 // weight counts only among siblings, so idle priority needs a top-level cgroup (idle-priority.ts).
+import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
   chownSync,
@@ -527,6 +528,34 @@ export class Cgroups {
     const path = existsSync(cgroupFile(origin)) ? origin : (this.outerLevelsOf(origin)[0] ?? origin);
     Cgroups.ensure(path);
     return path;
+  }
+
+  /**
+   * Moves a process back to the cgroup that it came from. The owner of a delegated cgroup can make that fail, with
+   * a lease or a threaded sibling for example. The process then gets the nearest usable place in the delegated cgroup.
+   *
+   * @returns false if the delegated cgroup has no usable place. Returns true for a process that has exited.
+   * @throws if an origin that no user controls refuses the process
+   */
+  returnTo(origin: string, process: StartedProcess): boolean {
+    try {
+      Cgroups.tryAdd(this.restoreOrigin(origin), process);
+      return true;
+    } catch (error) {
+      const levels = this.selfAndOuterLevelsOf(origin);
+      const delegated = levels.slice(0, levels.map(isOwnedByUser).lastIndexOf(true) + 1);
+      if (delegated.length === 0) throw error;
+      return delegated.some((level) => this.enterAtOrBelow(level, process)) || !hasPid(process);
+    }
+  }
+
+  // Prefers a new child, because a cgroup with processes cannot enable controllers for its children. The child is
+  // removed with the empty capability records.
+  private enterAtOrBelow(level: string, process: StartedProcess): boolean {
+    const child = join(level, `krg-returned-${randomBytes(8).toString('hex')}`);
+    if (!createAndEnter(child, process)) return attempt(() => Cgroups.tryAdd(level, process)) === true;
+    this.externalRecordPaths.add(child);
+    return true;
   }
 
   static add(path: string, pid: number): void {
