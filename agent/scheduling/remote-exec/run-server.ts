@@ -324,6 +324,7 @@ export class RunServer {
     if (denial !== undefined) return this.refuseStart(client, process, denial);
     if (isHere && runRequest.gpus !== undefined) return this.runWithGpus(client, runRequest, process);
     const allowed = await this.grantCapabilities(
+      client,
       runRequest,
       process,
       runRequest.locked && isHere,
@@ -387,7 +388,9 @@ export class RunServer {
     if (!allocation.ok)
       return this.requeue(client, process, peers.self, { needsMigration: false, refusal: allocation.error });
     allocation.value.settle(); // the process keeps the GPUs from now on, even if the next step throws
-    const allowed = await this.grantCapabilities(runRequest, process, true, { allow: [peers.self.id] });
+    const allowed = await this.grantCapabilities(client, runRequest, process, true, {
+      allow: [peers.self.id],
+    });
     if (!allowed.ok) return this.refuseStart(client, process, allowed.error);
     const cgroup = cgroups.pathOf(outerPid);
     if (cgroup !== undefined && decodeSets(cgroups.recordAt(cgroup))?.ownerPid === pid)
@@ -515,6 +518,7 @@ export class RunServer {
 
   // A process that was redirected into krgrun by `DISTANT_FORK` keeps its existing capabilities.
   private async grantCapabilities(
+    client: RunClient,
     { placement, filtered, capabilities, caller }: CallerRunRequest,
     process: NodeProcess,
     locked: boolean,
@@ -523,7 +527,11 @@ export class RunServer {
     if (placement === 'distant') return ok(undefined);
     // A tree runs in its freeze cgroup until the freeze succeeds. A record below that cgroup would stay there after
     // a rollback, outside the process's own cgroup.
-    while (this.frozenTrees.isInFreezer(process.outerPid)) await pause(FREEZER_POLL_MS);
+    while (this.frozenTrees.isInFreezer(process.outerPid)) {
+      // Only open connections count against the user's limit.
+      if (!client.isConnected) return refuse('caller-not-on-node');
+      await pause(FREEZER_POLL_MS);
+    }
     return this.capabilities.makeMigratable(process, caller.uid, { locked, filtered, nodes }, capabilities);
   }
 
@@ -708,6 +716,7 @@ export class RunServer {
     if (runRequest.placement === 'distant') this.execPlacement.onRefused(pid, refusal.message);
     this.agent.journal.add('note', `${pid} starts locally instead of on ${node}: ${refusal.message}`);
     const allowed = await this.grantCapabilities(
+      client,
       runRequest,
       process,
       runRequest.locked,

@@ -3,7 +3,7 @@
 // only load reports from the last two seconds.
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
@@ -47,6 +47,7 @@ afterAll(() => rmSync(state, { recursive: true }));
 async function sendRunRequest(
   sets: Partial<RunOptions>,
   granted: Result<undefined> = ok(undefined),
+  isInFreezer: (krgrun: Socket) => boolean = () => false,
 ): Promise<{ readonly reply: Buffer; readonly targets: readonly string[] }> {
   const targets: string[] = [];
   const process = {
@@ -91,7 +92,7 @@ async function sendRunRequest(
     {} as never,
     { lacksMemory: () => false, abandon } as never,
     { start: () => Promise.resolve() } as never,
-    { isInFreezer: () => false },
+    { isInFreezer: () => isInFreezer(krgrun) },
   );
   let closed: Promise<unknown> | undefined;
   const listener = createServer((socket) => {
@@ -99,7 +100,7 @@ async function sendRunRequest(
     server.serve(socket, uncheckedCaller({ pid: 1, uid: 0, gid: 0 }));
   }).listen(0, '127.0.0.1');
   await once(listener, 'listening');
-  const krgrun = connect((listener.address() as AddressInfo).port, '127.0.0.1');
+  const krgrun: Socket = connect((listener.address() as AddressInfo).port, '127.0.0.1');
   krgrun.write(runFrame({ pid: PID, placement: 'auto', ...sets }));
   const reply = await buffer(krgrun);
   await closed; // the migration starts only after the connection closes
@@ -129,6 +130,12 @@ test('refuses when no allowed node accepts the program', async () => {
 test('releases what the queue has reserved for a program whose start is refused', async () => {
   await sendRunRequest({ deny: '1' }, refuse('caller-not-on-node'));
   expect(abandon).toHaveBeenCalledWith(expect.objectContaining({ pid: PID }));
+});
+
+test('stops waiting for a frozen caller that has closed its connection', async () => {
+  const abandoned = new Promise((resolve) => abandon.mockImplementationOnce(resolve));
+  await sendRunRequest({ deny: '1' }, ok(undefined), (krgrun) => (krgrun.end(), true));
+  expect(await abandoned).toMatchObject({ pid: PID });
 });
 
 test('finds the least loaded node relative to CPU count and speed', () => {
