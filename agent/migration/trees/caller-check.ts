@@ -198,7 +198,18 @@ export class CallerCheck {
       probeConfinement(this.agent.nativeDirectory, { outerPid: pid, startTicks, procInode }, scope),
       ...(access === 'control' ? [createCgroupProbe(this.agent)(pid)] : []),
     ]);
-    return firstRefusal(results);
+    return firstRefusal(results) ?? this.whyProbeForgeable(pid);
+  }
+
+  // The kernel lets no tracer with a seccomp filter suspend the tracee's filters, which can then forge the result of
+  // the probe. The count is read after the probe, because a process can add a filter at any time, but remove none.
+  private whyProbeForgeable(pid: number): Refusal | undefined {
+    if (this.own.seccompFilters === 0) return undefined;
+    const context = this.contextOf(pid);
+    if (context === undefined) return exited();
+    return this.hasAddedFilter(context)
+      ? refusal('caller-confined', { confinement: 'a seccomp filter' })
+      : undefined;
   }
 
   private hasAddedFilter({ seccompFilters }: SecurityContext): boolean {
