@@ -10,6 +10,7 @@ const DIST = join(__dirname, '../../dist');
 test.each([
   ['the agent', 'agent/main.js', ['--check', '--config', '/nonexistent']],
   ['krgadm', 'cli/standalone/main.js', ['krgadm', 'ca', '--help']],
+  ['the helper of `krgadm doctor`', 'agent/api/doctor/doctor-main.js', []],
   ['the helper of `krgadm init`', 'agent/cluster/membership/bootstrap-main.js', []],
 ])('keeps %s from writing a core dump', (_name, program, args) => {
   const strace = ['-e', 'trace=prctl', process.execPath, join(DIST, program), ...args];

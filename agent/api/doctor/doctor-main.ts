@@ -5,6 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
+import { disableCoreDumps } from '../../../proto/core-dumps';
 import { disableInspectorSignal } from '../../../proto/inspector-signal';
 import type { DoctorRequest, Finding } from '../../../proto/doctor-report';
 import { setClusterSize } from '../../../proto/pid';
@@ -42,6 +43,7 @@ function readOtherMembers({ node, peers, paths }: Config, { ca }: Identity): Clu
 }
 
 disableInspectorSignal(process);
+disableCoreDumps(process, NATIVE_DIRECTORY);
 void json(process.stdin)
   .then((request) => examine(request as DoctorRequest))
   .then((findings) => process.stdout.write(`${JSON.stringify(findings)}\n`));
