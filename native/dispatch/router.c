@@ -64,13 +64,14 @@ static bool open_outlet(struct pending *connection, const struct sockaddr_un *en
     return connect(connection->outlet, (const struct sockaddr *)endpoint, sizeof *endpoint) == 0;
 }
 
-/* Reads what has arrived, and opens the outlet once the endpoint is known. Returns false to reject. */
+/* Reads a readable socket, and opens the outlet once the endpoint is known. Returns false to reject. */
 static bool find_endpoint(struct pending *connection) {
     struct sockaddr_un endpoint = {.sun_family = AF_UNIX, .sun_path = AGENT_ENDPOINT};
     struct preamble *preamble = &connection->preamble;
     unsigned char *next = (unsigned char *)preamble + connection->received_bytes;
     ssize_t count = recv(connection->fd, next, sizeof *preamble - connection->received_bytes, MSG_PEEK);
-    if (count <= 0) return count < 0 && errno == EAGAIN;
+    /* With urgent data, a socket can stay readable although a peek fails with EAGAIN. */
+    if (count <= 0) return false;
     if (preamble->magic[0] == TLS_HANDSHAKE_RECORD) return open_outlet(connection, &endpoint);
     if (recv(connection->fd, next, (size_t)count, 0) != count) return false;
     connection->received_bytes += (size_t)count;

@@ -1,6 +1,6 @@
 // Tests krg-dispatch, which owns a node's one TCP port, together with a real endpoint (krg-netproxy). The
 // test process takes the place of the agent.
-import { spawnSync } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { chmodSync, readdirSync, readFileSync } from 'node:fs';
@@ -8,6 +8,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
+import { promisify } from 'node:util';
 import { DialingHelpers } from '../../agent/cluster/rpc/data-route';
 import type { Peers } from '../../agent/cluster/rpc/peers';
 import { probe } from '../../agent/cluster/rpc/probe';
@@ -222,6 +223,15 @@ test('keeps the port and the data connections while no agent runs, and for the n
   await reachEndpoint();
   expect(dispatchPids(ROUTER_UID)).toHaveLength(1);
   expect(listenerInode()).toBe(inode);
+});
+
+test('does not spin on a connection that is readable but has only an urgent byte', async () => {
+  const [router = 0] = await waitForProcesses(ROUTER_UID, (pids) => pids.length === 1);
+  const cpuSeconds = (): number =>
+    Number(readFileSync(`/proc/${router}/schedstat`, 'latin1').split(' ')[0]) / 1e9;
+  const before = cpuSeconds();
+  await promisify(execFile)('python3', [join(__dirname, '../fixtures/urgent-byte.py'), String(port)]);
+  expect(cpuSeconds() - before).toBeLessThan(1); // a spinning router uses the connection's whole 5 s
 });
 
 test.each([
