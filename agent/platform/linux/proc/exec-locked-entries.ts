@@ -16,7 +16,12 @@ import { getSystemErrorName } from 'node:util';
 import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
 import { accountOf } from '../subordinate-ranges';
-import { findSubstituteStatus, MAX_USUAL_STATUS_BYTES, substituteLongStatus } from './long-statuses';
+import {
+  findSubstituteStatus,
+  MAX_USUAL_STATUS_BYTES,
+  substituteLongStatus,
+  substituteStatus,
+} from './long-statuses';
 import { attempt, BUFFER_BYTES, readLongProcFile, readProcFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
@@ -112,25 +117,35 @@ export function readStatusFile(directory: string): string {
   const substitute = findSubstituteStatus(directory);
   if (substitute !== undefined) return substitute;
   const path = `${directory}/status`;
-  const text = readStatusStart(path);
-  const shortened = text.length > MAX_USUAL_STATUS_BYTES ? substituteLongStatus(directory) : undefined;
-  if (shortened !== undefined) return shortened;
-  // Root can assign so many groups that the capabilities and the seccomp mode do not fit the buffer.
-  return (text.length < BUFFER_BYTES ? text : readLongProcFile(path)).replaceAll('\r', '?');
+  const text = readWithRetries(path);
+  if (text === undefined || text.length > MAX_USUAL_STATUS_BYTES) {
+    const shortened = substituteLongStatus(directory);
+    if (shortened !== undefined) return shortened;
+  }
+  // A process that executes programs in a loop can block every reader, and would block this thread too.
+  if (text === undefined && readWithRetries('/proc/self/comm') !== undefined)
+    return substituteStatus(directory);
+  // If no reader can start, a running process must not pass for an exited one. Root can also assign so many groups
+  // that the capabilities and the seccomp mode do not fit the buffer.
+  return (text !== undefined && text.length < BUFFER_BYTES ? text : readLongProcFile(path)).replaceAll(
+    '\r',
+    '?',
+  );
 }
 
-// If the process exits during the read, the reader frees the address space, and waits for the FUSE server of each
-// mapped file. The next reader no longer finds that address space, and so does not block. Repeated failures mean
-// that no reader can start, and a running process must not pass for an exited process then.
-function readStatusStart(path: string): string {
-  for (let attempts = 0; addon !== undefined && attempts < MAX_STATUS_ATTEMPTS; attempts++) {
-    const { read, buffer } = addon;
+// Returns the start of a file, or undefined if the readers are blocked or cannot start. If a process exits during the
+// read of its status, the reader frees the address space, and waits for the FUSE server of each mapped file. The next
+// reader no longer finds that address space.
+function readWithRetries(path: string): string | undefined {
+  if (addon === undefined) return readProcFile(path);
+  const { read, buffer } = addon;
+  for (let attempts = 0; attempts < MAX_STATUS_ATTEMPTS; attempts++) {
     if (!read(NO_DIRECTORY, path, ENTRY_KINDS.indexOf('file'), buffer)) continue;
     const length = buffer.readInt32LE();
     if (length < 0) throw readError(length, path);
     return buffer.toString('latin1', LENGTH_BYTES, LENGTH_BYTES + length);
   }
-  return readProcFile(path);
+  return undefined;
 }
 
 function readError(negativeErrno: number, path: string): Error {

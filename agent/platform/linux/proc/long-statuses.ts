@@ -20,7 +20,7 @@ interface Owner {
   readonly gid: number;
 }
 
-/** Returns the substitute if the status in a process's or thread's directory must not be read. */
+/** Returns the substitute if the status in a process's or thread's directory must not be read. May throw ENOENT. */
 export function findSubstituteStatus(directory: string): string | undefined {
   for (const [account, untilMs] of substitutedUntilMs)
     if (untilMs < performance.now()) substitutedUntilMs.delete(account);
@@ -30,7 +30,10 @@ export function findSubstituteStatus(directory: string): string | undefined {
     : undefined;
 }
 
-/** Records a status above `MAX_USUAL_STATUS_BYTES`. Returns the substitute, unless root has assigned the groups. */
+/**
+ * Records a status above `MAX_USUAL_STATUS_BYTES`, or one that has blocked its readers. Returns the substitute, unless
+ * root has assigned the groups. Throws if the process has exited.
+ */
 export function substituteLongStatus(directory: string): string | undefined {
   const owner = ownerInOtherNamespace(directory);
   if (owner === undefined) return undefined;
@@ -38,16 +41,17 @@ export function substituteLongStatus(directory: string): string | undefined {
   return formatSubstitute(directory, owner);
 }
 
+/** Returns the substitute for any process, without affecting later reads. Throws if the process has exited. */
+export function substituteStatus(directory: string): string {
+  return formatSubstitute(directory, statSync(directory));
+}
+
 // The directory belongs to the effective IDs, even if the process is non-dumpable.
 function ownerInOtherNamespace(directory: string): Owner | undefined {
-  try {
-    // The link ns/user would wait for an execve. Only root can give a new namespace the agent's own map.
-    if (readFileSync(`${directory}/uid_map`).equals(readFileSync('/proc/self/uid_map'))) return undefined;
-    const owner = statSync(directory);
-    return owner.uid === 0 ? undefined : owner;
-  } catch {
-    return undefined; // the process has exited
-  }
+  // The link ns/user would wait for an execve. Only root can give a new namespace the agent's own map.
+  if (readFileSync(`${directory}/uid_map`).equals(readFileSync('/proc/self/uid_map'))) return undefined;
+  const owner = statSync(directory);
+  return owner.uid === 0 ? undefined : owner;
 }
 
 // Every unknown field has the value that makes the agent refuse most: the process has all capabilities, and is
