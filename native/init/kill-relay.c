@@ -52,7 +52,7 @@ static int filter_count, filter_socket = -1;
 bool start_kill_relay(void) {
     if (!can_install_notify_filter()) return false;
     raise_descriptor_limit();
-    filter_socket = listen_for_descriptors(getenv("KRG_FILTER_ADDRESS"));
+    filter_socket = listen_abstract(getenv("KRG_FILTER_ADDRESS"));
     if (filter_socket >= 0) agent.listener = listen_abstract(getenv("KRG_ADDRESS"));
     return agent.listener >= 0;
 }
@@ -238,7 +238,7 @@ static void serve_filter(struct filter *filter, short events) {
 }
 
 static void accept_filters(void) {
-    for (int fd; (fd = accept_root(filter_socket)) >= 0;)
+    for (int fd; (fd = accept_root_sender(filter_socket)) >= 0;)
         if (filter_count < MAX_FILTERS) filters[filter_count++] = (struct filter){.fd = fd, .worker = -1};
         else close(fd);
 }

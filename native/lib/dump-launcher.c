@@ -69,7 +69,7 @@ _Noreturn static void run_launcher(int listener, int shim_pidfd) {
     struct pollfd pollfds[] = {{.fd = listener, .events = POLLIN}, {.fd = shim_pidfd, .events = POLLIN}};
     signal(SIGCHLD, SIG_IGN);
     while (poll(pollfds, 2, -1) < 0 || pollfds[1].revents == 0) {
-        const int connection = accept_root(listener);
+        const int connection = accept_root_sender(listener);
         if (connection < 0) continue;
         if (fork() == 0) exec_copy(connection);
         close(connection);
@@ -86,7 +86,7 @@ _Noreturn static void fork_launcher(const char *address, int network, pid_t shim
     int shim_pidfd = pidfd_open(shim), listener;
     if (shim_pidfd < 0 || prctl(PR_SET_DUMPABLE, 0) != 0 || setns(network, CLONE_NEWNET) != 0) _exit(errno);
     detach_daemon(&shim_pidfd, 1);
-    for (int attempt = 0; (listener = listen_for_descriptors(address)) < 0; attempt++) {
+    for (int attempt = 0; (listener = listen_abstract(address)) < 0; attempt++) {
         if (errno != EADDRINUSE || attempt == BIND_ATTEMPTS) _exit(errno);
         poll(NULL, 0, BIND_RETRY_MS);
     }
@@ -127,7 +127,7 @@ int run_copy_in_domain(const char *address, const char *sandbox_holder) {
     fds[ENVIRONMENT_FD] = open("/proc/self/environ", O_RDONLY);
     fds[STATUS_FD] = status_pipe[1];
     const int launcher = connect_to_root(address);
-    if (launcher < 0) return -1;
+    if (launcher < 0 || !await_acceptance(launcher)) return -1;
     for (int i = 0; i < FD_COUNT; i++)
         if (fds[i] < 0 || send_with_fd(launcher, &mask, sizeof mask, fds[i]) != 0) return -1;
     close_all_except(0, status_pipe, 1);

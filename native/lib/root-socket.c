@@ -105,3 +105,18 @@ int accept_root(int listener) {
     close(fd);
     return -1;
 }
+
+int accept_root_sender(int listener) {
+    const int fd = accept_root(listener);
+    if (fd < 0) return -1;
+    enable_fd_passing(fd);
+    send(fd, "", 1, MSG_NOSIGNAL); /* after a failure, the caller finds the connection closed */
+    return fd;
+}
+
+bool await_acceptance(int connection) {
+    char byte;
+    while (poll(&(struct pollfd){.fd = connection, .events = POLLIN}, 1, -1) < 0) continue;
+    errno = ECONNRESET;
+    return read(connection, &byte, sizeof byte) == sizeof byte;
+}

@@ -50,3 +50,13 @@ int connect_to_root(const char *name);
  * is not root.
  */
 int accept_root(int listener);
+
+/*
+ * Like accept_root(), but then lets the peer pass descriptors, and tells the peer so with one byte. Use this
+ * function with listen_abstract(), so that no other process can queue a descriptor whose last close blocks.
+ */
+int accept_root_sender(int listener);
+
+/* Waits for one byte, as from accept_root_sender(). Returns false, with errno, if the connection has ended.
+ */
+bool await_acceptance(int connection);

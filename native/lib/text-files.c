@@ -1,4 +1,8 @@
-/* Reads and writes small text files, such as files in /proc and /sys, in one piece. Also parses numbers. */
+/*
+ * Reads and writes small text files, such as files in /proc and /sys, in one piece. Also parses numbers.
+ * Files are opened with O_NONBLOCK, because the owner of a cgroup's file can delay a blocking open with a
+ * lease.
+ */
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -10,7 +14,7 @@
 #include <unistd.h>
 
 long read_text(const char *path, char *buffer, size_t size) {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) return -1;
     size_t length = 0;
     while (length < size - 1) {
@@ -38,7 +42,6 @@ static int write_and_close(int fd, const char *text) {
 }
 
 int write_text(const char *path, const char *text) {
-    /* The owner of a delegated cgroup's file can take a lease, for which a blocking open waits 45 s. */
     int fd = open(path, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
     return fd < 0 ? -1 : write_and_close(fd, text);
 }
