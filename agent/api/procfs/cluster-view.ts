@@ -59,7 +59,10 @@ export class ClusterView {
     private readonly source: ViewSource,
     private readonly userNameOf: (uid: number) => Promise<string>,
   ) {
-    agent.peers.on('removed', ({ id }) => this.lastViews.delete(id));
+    agent.peers.on('removed', ({ id }) => {
+      this.lastViews.delete(id);
+      this.forgetReceivers(id);
+    });
   }
 
   /**
@@ -145,7 +148,7 @@ export class ClusterView {
   // Fetches one node's rows. The reply is cached even if it arrives after the caller has stopped waiting.
   private async fetchView(node: ClusterNode, kinds: readonly string[]): Promise<NodeView | undefined> {
     const sentMs = readUptimeMs();
-    const receiver = this.receiverFor(node.id, kinds);
+    const receiver = this.receiverFor(node, kinds);
     const { series, generation } = receiver;
     const answer = await this.agent.peers.call(
       node.id,
@@ -189,16 +192,22 @@ export class ClusterView {
     );
   }
 
-  private receiverFor(node: number, kinds: readonly string[]): RowDeltaDecoder {
+  private receiverFor({ id, isUntrusted }: ClusterNode, kinds: readonly string[]): RowDeltaDecoder {
     const kindsKey = [...kinds].sort().join(',');
     const receiversByNode = this.receiversByKinds.get(kindsKey) ?? new Map<number, RowDeltaDecoder>();
     this.receiversByKinds.delete(kindsKey);
     this.receiversByKinds.set(kindsKey, receiversByNode);
     const [oldest = ''] = this.receiversByKinds.keys();
     if (this.receiversByKinds.size > MAX_KIND_SETS) this.receiversByKinds.delete(oldest);
-    const receiver = receiversByNode.get(node) ?? new RowDeltaDecoder();
-    receiversByNode.set(node, receiver);
+    const receiver = receiversByNode.get(id) ?? new RowDeltaDecoder();
+    // An untrusted node could fill every decoder, and so gets only one.
+    if (isUntrusted === true) this.forgetReceivers(id);
+    receiversByNode.set(id, receiver);
     return receiver;
+  }
+
+  private forgetReceivers(node: number): void {
+    for (const receiversByNode of this.receiversByKinds.values()) receiversByNode.delete(node);
   }
 
   /**

@@ -6,35 +6,43 @@ import { encodeRow } from '../../../../../agent/api/procfs/row-format';
 import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import { localRange } from '../../../../../proto';
 
-test('caches rows only for the most recent kinds of request', async () => {
-  const requestedGenerations: number[] = [];
-  const call = (_node: number, _call: string, { generation }: { generation: number }): Promise<unknown> => {
-    requestedGenerations.push(generation);
-    const value = {
-      series: 1,
-      generation: 7,
-      rows: Buffer.alloc(0),
-      present: Buffer.alloc(0),
-      uptimeMs: 0,
-      machine: [],
+test.each([
+  ['a trusted', false, 8],
+  ['an untrusted', true, 1],
+])(
+  'caches the rows of %s node only for the most recent kinds of request',
+  async (_, isUntrusted, cachedCount) => {
+    const requestedGenerations: number[] = [];
+    const call = (_node: number, _call: string, { generation }: { generation: number }): Promise<unknown> => {
+      requestedGenerations.push(generation);
+      const value = {
+        series: 1,
+        generation: 7,
+        rows: Buffer.alloc(0),
+        present: Buffer.alloc(0),
+        uptimeMs: 0,
+        machine: [],
+      };
+      return Promise.resolve({ ok: true, value });
     };
-    return Promise.resolve({ ok: true, value });
-  };
-  const [self, other] = [1, 2].map((id) => ({ id, name: `n${id}` }));
-  const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
-  const cluster = new ClusterView(
-    { peers: { self, nodes: [self, other], call, on: () => undefined } } as never,
-    localView as never,
-    () => Promise.resolve('anna'),
-  );
-  const requestView = (kind: string): Promise<unknown> => cluster.snapshot([kind], { uid: 1000, gid: 1000 });
-  await requestView('stat');
-  await requestView('stat');
-  expect(requestedGenerations).toEqual([0, 7]);
-  for (let count = 0; count < 8; count++) await requestView(`invented${count}`);
-  await requestView('stat');
-  expect(requestedGenerations.at(-1)).toBe(0);
-});
+    const [self, other] = [1, 2].map((id) => ({ id, name: `n${id}`, isUntrusted: isUntrusted && id === 2 }));
+    const confirmGuests = (): Promise<unknown> => Promise.resolve(new Map());
+    const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
+    const cluster = new ClusterView(
+      { peers: { self, nodes: [self, other], call, confirmGuests, on: () => undefined } } as never,
+      localView as never,
+      () => Promise.resolve('anna'),
+    );
+    const requestView = (kind: string): Promise<unknown> =>
+      cluster.snapshot([kind], { uid: 1000, gid: 1000 });
+    await requestView('stat');
+    await requestView('stat');
+    expect(requestedGenerations).toEqual([0, 7]);
+    for (let count = 0; count < cachedCount; count++) await requestView(`invented${count}`);
+    await requestView('stat');
+    expect(requestedGenerations.at(-1)).toBe(0);
+  },
+);
 
 test("filters an untrusted node's rows only while the node's budget can pay", async () => {
   const rows = Array.from({ length: 200 }, (_, index) => {
