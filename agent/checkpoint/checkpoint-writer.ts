@@ -529,7 +529,7 @@ export class CheckpointWriter {
       groupNames: reportedGroupNames(toOwnerFields(user).user),
       ...toOwnerFields(user),
       hardLimits: readHardLimits(processes, toOwner(user)),
-      scheduling: readPrivilegedScheduling(facts, root.kind === 'guest', tree.directory),
+      scheduling: readPrivilegedScheduling(facts, root.kind === 'guest'),
       // A session leader in the tree can only control a terminal outside the tree, because a tree that holds
       // a pty master cannot be checkpointed.
       ledTerminal: (terminals?.sessionLeaders?.length ?? 0) > 0,

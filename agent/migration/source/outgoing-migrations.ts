@@ -491,7 +491,7 @@ export class OutgoingMigrations {
     if (lateFrozenRefusal !== undefined) return lateFrozenRefusal;
     await socketHandover;
     await moveSocketFilesAside(this.agent, this.frozen, tree, facts.listening);
-    const scheduling = readPrivilegedScheduling(facts, root.kind === 'guest', tree.directory);
+    const scheduling = readPrivilegedScheduling(facts, root.kind === 'guest');
     const additions = await saveForSuspension(this.agent, candidate, tree, facts, lazy);
     assertNoneKilled(facts);
     const manifest = { description: { ...description, scheduling, ...additions }, mode, lazy, streams };

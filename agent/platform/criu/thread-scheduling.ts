@@ -1,18 +1,14 @@
 // Handles the scheduling attributes that an unprivileged CRIU cannot restore: a negative nice value, a
 // real-time policy, and a negative OOM score. Root applies these attributes after the restore. The source
 // node therefore reads them from the kernel and not from the images, which a user's CRIU may have written.
-import { readLockedFile } from '../linux/proc/exec-locked-entries';
 import type { ThreadScheduling__Output } from '../../../proto';
 import { attempt, listTasks, RESET_ON_FORK } from '../linux/proc/proc';
 import { readProcFile } from '../linux/proc/read-text';
 import { readSignals } from '../linux/proc/threads';
-import { bytesIn, numberIn } from './image-format';
-import { coreOf } from './image-signals';
+import { readScheduling } from '../linux/proc/process-snapshot';
 import { isUnchanged, type ListedProcess } from '../linux/proc/process-ref';
 
 const STAT = { first: 3, nice: 19, priority: 40, policy: 41 } as const; // field numbers of proc_pid_stat(5)
-const CORE_THREAD = 5; // core_entry and thread_core_entry of CRIU's images/core.proto
-const THREAD_POLICY = 4;
 const REAL_TIME = new Set([1, 2]); // SCHED_FIFO, SCHED_RR
 
 type Attributes = Omit<ThreadScheduling__Output, 'tid'>;
@@ -21,7 +17,6 @@ type Attributes = Omit<ThreadScheduling__Output, 'tid'>;
  * Returns the attributes of those threads of a frozen, dumped tree that need root to restore them.
  *
  * @param isGuest whether the images have the thread IDs of the guest PID namespace
- * @param directory the images, which supply only the flag SCHED_RESET_ON_FORK; /proc does not show that flag
  */
 export function readPrivilegedScheduling(
   {
@@ -29,17 +24,22 @@ export function readPrivilegedScheduling(
     user,
   }: { readonly processes: readonly ListedProcess[]; readonly user: { readonly uid: number } | 'root' },
   isGuest: boolean,
-  directory: string,
 ): ThreadScheduling__Output[] {
   if (user === 'root') return []; // root's CRIU restores the attributes itself
   return processes.flatMap(({ outerPid, stat: { startTicks } }) => {
     const oomScore = Number(attempt(() => readProcFile(`/proc/${outerPid}/oom_score_adj`)) ?? 0);
     return listTasks(outerPid).flatMap((outerTid) => {
-      const stat = readLockedFile(outerPid, `task/${outerTid}/stat`);
-      const attributes = stat === undefined ? undefined : privilegedSchedulingIn(stat, oomScore);
+      const thread = readScheduling(outerPid, outerTid);
+      const attributes = thread && privilegedSchedulingIn(thread.stat, oomScore);
       if (attributes === undefined || !isUnchanged({ outerPid, startTicks, uid: user.uid })) return [];
       const tid = isGuest ? (readSignals(outerPid, outerTid)?.innerTid ?? 0) : outerTid;
-      return [{ ...attributes, tid, policy: attributes.policy | resetFlagIn(directory, tid) }];
+      return [
+        {
+          ...attributes,
+          tid,
+          policy: attributes.policy | (thread?.resetsOnFork === true ? RESET_ON_FORK : 0),
+        },
+      ];
     });
   });
 }
@@ -51,11 +51,6 @@ export function privilegedSchedulingIn(stat: string, oomScore: number): Attribut
     Number(fields[field - STAT.first]),
   );
   return nice < 0 || REAL_TIME.has(policy) || oomScore < 0 ? { nice, policy, priority, oomScore } : undefined;
-}
-
-function resetFlagIn(directory: string, tid: number): number {
-  const core = coreOf(directory, tid);
-  return (numberIn(bytesIn(core, CORE_THREAD) ?? Buffer.alloc(0), THREAD_POLICY) ?? 0) & RESET_ON_FORK;
 }
 
 /** Returns the entries with which krg-shim or krg-restart applies the attributes as root. */

@@ -32,16 +32,28 @@ export function loadSchedulingPolicy(nativeDirectory: string): void {
 }
 
 /**
+ * Returns a thread's stat, and whether the thread has SCHED_RESET_ON_FORK. A user can set the flag but not clear it, so
+ * the flag is read after the priority. It is also read before, because an execve(2) can replace the thread.
+ */
+export function readScheduling(
+  pid: number,
+  tid = pid,
+): Pick<ProcessSnapshot, 'stat' | 'resetsOnFork'> | undefined {
+  const hadFlag = resetsOnFork?.(tid);
+  const stat = readLockedFile(pid, tid === pid ? 'stat' : `task/${tid}/stat`);
+  return stat === undefined ? undefined : { stat, resetsOnFork: hadFlag === true || resetsOnFork?.(tid) };
+}
+
+/**
  * Returns undefined if the process has exited, or is in another user namespace than the agent. A new user
  * namespace resets the bounding set, so the status of such a process shows privileges that the process lacks.
  */
 export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
   const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, 'latin1');
-  const stat = readLockedFile(pid, 'stat');
-  if (stat === undefined) return undefined;
+  const scheduling = readScheduling(pid);
+  if (scheduling === undefined) return undefined;
   const snapshot = attempt(() => ({
-    stat,
-    resetsOnFork: resetsOnFork?.(pid), // after stat, because a user can set the flag but not clear it
+    ...scheduling,
     limits: read('limits'),
     oomScoreAdj: read('oom_score_adj').trim(),
     cwd: readProcLink(pid, 'cwd') ?? '/',
