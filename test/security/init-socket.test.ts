@@ -17,9 +17,12 @@ connection.connect(name.replace("@", "\\0"))
 try: socket.send_fds(connection, [b"x"], [0])
 except PermissionError: print("refused")`;
 
-(canRefuse ? test : test.skip)("refuses a user's descriptor on the socket for seccomp filters", async () => {
-  const lab = await startLab();
-  const script = 'init=$(cat /run/krg/guest.pid); kill -STOP $init; "$@"; kill -CONT $init';
-  const sender = [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', SENDER];
-  expect(await lab.output('n1', ['sh', '-c', script, 'sh', ...sender])).toBe('refused');
-});
+(canRefuse ? test : test['skip'])(
+  "refuses a user's descriptor on the socket for seccomp filters",
+  async () => {
+    const lab = await startLab();
+    const script = 'init=$(cat /run/krg/guest.pid); kill -STOP $init; "$@"; kill -CONT $init';
+    const sender = [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', SENDER];
+    expect(await lab.output('n1', ['sh', '-c', script, 'sh', ...sender])).toBe('refused');
+  },
+);
