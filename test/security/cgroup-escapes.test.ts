@@ -165,3 +165,14 @@ test('also returns a process that enters the freeze cgroup during a rollback', a
     grep -h ^0:: /proc/{$first,$second}/cgroup; kill -KILL $first $second`);
   expect(stdout).toBe('true\n0::/slice/forking\n0::/slice/forking\n');
 });
+
+// The agent trusts the name of every cgroup that root owns as a capability record.
+test.each([
+  ['a rollback', 'restoreOrigin(path)'],
+  ['a restart', 'createRecordCgroup("record", path)'],
+])("does not let %s recreate a user's cgroup as root's", async (name, call) => {
+  const script = `const path = process.argv[1]; new (require("${DIST}/platform/linux/cgroups").Cgroups)().${call}`;
+  const { stdout } = await shell(`${enterService(name.replace(' ', '-'))}; mkdir $service/roots
+    ${process.execPath} -e '${script}' $service/roots/forged; stat -c %u $service/roots/forged`);
+  expect(stdout).toBe(`${ATTACKER}\n`);
+});

@@ -338,7 +338,8 @@ export class Cgroups {
    */
   createRecordCgroup(name: string, parent?: string): string {
     const path = parent === undefined ? this.make(`cap/${name}`) : join(parent, name);
-    mkdirSync(cgroupFile(path), { recursive: true });
+    Cgroups.ensure(dirname(path)); // a recursive mkdir would recreate a user's cgroup as root's
+    if (!existsSync(cgroupFile(path))) mkdirSync(cgroupFile(path));
     if (parent !== undefined) this.externalRecordPaths.add(path);
     this.reservedUntilMs.set(path, performance.now() + RESERVATION_MS);
     return path;
@@ -516,8 +517,8 @@ export class Cgroups {
     if (existsSync(cgroupFile(path))) return;
     Cgroups.ensure(dirname(path));
     mkdirSync(cgroupFile(path));
-    const { uid, gid } = statSync(cgroupFile(dirname(path)));
-    if (uid !== 0) chownSync(cgroupFile(path), uid, gid);
+    const owner = nearestUserAbove(path);
+    if (owner !== undefined) chownSync(cgroupFile(path), owner.uid, owner.gid);
   }
 
   /**
@@ -761,6 +762,15 @@ function writeLimits(path: string, limits: CgroupLimits, usedBytes: number): voi
 
 function memoryUsedIn(path: string): number {
   return Number(readLimit(path, 'memory.current') ?? 0);
+}
+
+// A user can get a cgroup of root's into a delegated cgroup, such as a capability record, so the parent's owner does
+// not show who has chosen a name. The user cannot remove or replace the outermost delegated cgroup.
+function nearestUserAbove(path: string): { uid: number; gid: number } | undefined {
+  const parent = dirname(path);
+  if (!existsSync(cgroupFile(parent, 'cgroup.procs'))) return undefined; // outside the cgroup file system
+  const owner = attempt(() => statSync(cgroupFile(parent)));
+  return owner !== undefined && owner.uid !== 0 ? owner : nearestUserAbove(parent);
 }
 
 function isOwnedByUser(path: string): boolean {
