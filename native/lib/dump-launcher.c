@@ -127,9 +127,9 @@ int run_copy_in_domain(const char *address, const char *sandbox_holder) {
     fds[ENVIRONMENT_FD] = open("/proc/self/environ", O_RDONLY);
     fds[STATUS_FD] = status_pipe[1];
     const int launcher = connect_to_root(address);
-    if (launcher < 0 || !await_acceptance(launcher)) return -1;
+    if (launcher < 0) return -1;
     for (int i = 0; i < FD_COUNT; i++)
-        if (fds[i] < 0 || send_with_fd(launcher, &mask, sizeof mask, fds[i]) != 0) return -1;
+        if (fds[i] < 0 || send_once_accepted(launcher, &mask, sizeof mask, fds[i]) != 0) return -1;
     close_all_except(0, status_pipe, 1);
     if (!keep_capabilities(0)) return EXIT_REFUSED;
     /* On some kernels, a read that blocks triggers the signal of attach_to_original(). */

@@ -105,8 +105,10 @@ static int connect_to_init(const char *address) {
 /* Without a listener, the reported calls would fail with ENOSYS, so krg-init must confirm the receipt. */
 static bool pass_listener(int socket, int listener) {
     char byte = 0;
-    return await_acceptance(socket) && send_with_fd(socket, &byte, sizeof byte, listener) == 0 &&
-           await_acceptance(socket);
+    if (send_once_accepted(socket, &byte, sizeof byte, listener) != 0) return false;
+    while (poll(&(struct pollfd){.fd = socket, .events = POLLIN}, 1, -1) < 0) continue;
+    errno = ECONNRESET;
+    return read(socket, &byte, sizeof byte) == sizeof byte;
 }
 
 bool install_notify_filter(const NotifyFilter *spec) {

@@ -1,6 +1,7 @@
 /* Abstract Unix sockets on which both ends can prove that they are root. See root-socket.h. */
 #include "lib/root-socket.h"
 
+#include "lib/passed-descriptor.h"
 #include "lib/shared-descriptor.h"
 
 #include <errno.h>
@@ -108,15 +109,12 @@ int accept_root(int listener) {
 
 int accept_root_sender(int listener) {
     const int fd = accept_root(listener);
-    if (fd < 0) return -1;
-    enable_fd_passing(fd);
-    send(fd, "", 1, MSG_NOSIGNAL); /* after a failure, the caller finds the connection closed */
+    if (fd >= 0) enable_fd_passing(fd);
     return fd;
 }
 
-bool await_acceptance(int connection) {
-    char byte;
-    while (poll(&(struct pollfd){.fd = connection, .events = POLLIN}, 1, -1) < 0) continue;
-    errno = ECONNRESET;
-    return read(connection, &byte, sizeof byte) == sizeof byte;
+int send_once_accepted(int connection, const void *data, size_t size, int fd) {
+    int result;
+    while ((result = send_with_fd(connection, data, size, fd)) != 0 && errno == EPERM) poll(NULL, 0, 1);
+    return result;
 }

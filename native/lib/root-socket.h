@@ -52,11 +52,13 @@ int connect_to_root(const char *name);
 int accept_root(int listener);
 
 /*
- * Like accept_root(), but then lets the peer pass descriptors, and tells the peer so with one byte. Use this
- * function with listen_abstract(), so that no other process can queue a descriptor whose last close blocks.
+ * Like accept_root(), but then lets the peer pass descriptors. With a listener from listen_abstract(), an
+ * unverified peer cannot queue a descriptor whose last close blocks.
  */
 int accept_root_sender(int listener);
 
-/* Waits for one byte, as from accept_root_sender(). Returns false, with errno, if the connection has ended.
+/*
+ * Like send_with_fd(), but retries until the listener has called accept_root_sender(). A greeting from the
+ * listener would break upgrades, because an older build's listener can outlive the agent.
  */
-bool await_acceptance(int connection);
+int send_once_accepted(int connection, const void *data, size_t size, int fd);

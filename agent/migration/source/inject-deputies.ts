@@ -205,7 +205,7 @@ async function runInjector(
     return toInjectFailure(error);
   } finally {
     for (const path of transitCgroups) {
-      // The owner of the origin can make krg-inject's own move fail. A later failure leaves the cgroup in place.
+      // The owner of a delegated cgroup can make krg-inject's move to the original cgroup fail.
       await returnToOrigins(cgroups, path, () => origin).catch(() => undefined);
       Cgroups.remove(path);
     }

@@ -1,14 +1,14 @@
-// Empties a temporary cgroup of a migration or checkpoint. Such a cgroup lies above a user's delegated cgroup, so a
-// process that stayed there would escape the limits of the delegated cgroup.
+// Empties a temporary cgroup of a migration or checkpoint. A temporary cgroup lies above the user's delegated cgroup,
+// so a process left behind would escape the user's limits.
 import { Cgroups } from '../../platform/linux/cgroups';
 
 /**
- * Moves every process of the cgroup `path` back to its origin, and leaves that cgroup in any freeze state. Kills the
- * processes that cannot return, because the owner of a delegated cgroup has made all of its levels unusable.
+ * Moves every process of the cgroup `path` back to the process's original cgroup. May leave `path` frozen. Kills a
+ * process if no level of the original, delegated cgroup accepts the process.
  *
- * @param originOf returns the directory of the cgroup that a process came from
+ * @param originOf returns the directory of a process's original cgroup
  * @returns false if a process was killed
- * @throws if a cgroup that no user controls refuses a process
+ * @throws if an original cgroup outside any delegated cgroup refuses a process
  */
 export async function returnToOrigins(
   cgroups: Pick<Cgroups, 'returnTo'>,
@@ -20,8 +20,8 @@ export async function returnToOrigins(
       .length === 0;
   returnMembers();
   if (Cgroups.pidsIn(path).length === 0) return true;
-  // A running process may have forked meanwhile. A freeze is the second choice, because it interrupts system calls.
-  await Cgroups.freeze(path).catch(() => undefined); // a process that does not freeze is asleep in the kernel
+  // A running process may have forked meanwhile. The first round avoids a freeze, which interrupts system calls.
+  await Cgroups.freeze(path).catch(() => undefined); // only a process asleep in the kernel fails to freeze
   if (returnMembers()) return true;
   await Cgroups.kill(path);
   return false;

@@ -40,8 +40,8 @@ export function createLogger(nodeName: string): Logger {
   return pino({ level: process.env.KRG_LOG ?? 'info', base: { node: nodeName } }, { write });
 }
 
-/** Escapes DEL and the C1 control characters in JSON text. JSON allows them, but a terminal would obey them. */
-export function escapeControls(json: string): string {
+// JSON allows DEL and the C1 control characters unescaped, but a terminal would obey such characters.
+function escapeControls(json: string): string {
   return json.replace(/[\u007f-\u009f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);
 }
 

@@ -285,8 +285,8 @@ export class Cgroups {
     const task = this.taskCgroupAround(this.pathOf(pid));
     if (task !== undefined) return { parents: [task], isDelegated: false };
     const ancestors = this.foreignAncestorsOf(pid);
-    const count = ancestors.map(isOwnedByUser).lastIndexOf(true) + 1;
-    return { parents: count > 0 ? ancestors.slice(0, count) : ancestors, isDelegated: count > 0 };
+    const delegated = delegatedLevels(ancestors);
+    return { parents: delegated.length > 0 ? delegated : ancestors, isDelegated: delegated.length > 0 };
   }
 
   /** Whether `markOmitted` has marked the process or one of its ancestors. */
@@ -532,8 +532,8 @@ export class Cgroups {
   }
 
   /**
-   * Moves a process back to the cgroup that it came from. The owner of a delegated cgroup can make that fail, with
-   * a lease or a threaded sibling for example. The process then gets the nearest usable place in the delegated cgroup.
+   * Moves a process back to its original cgroup. The owner of a delegated cgroup can make the move fail, for example
+   * with a file lease. The process then joins the nearest usable level of the delegated cgroup, or a new child there.
    *
    * @returns false if the delegated cgroup has no usable place. Returns true for a process that has exited.
    * @throws if an origin that no user controls refuses the process
@@ -543,8 +543,7 @@ export class Cgroups {
       Cgroups.tryAdd(this.restoreOrigin(origin), process);
       return true;
     } catch (error) {
-      const levels = this.selfAndOuterLevelsOf(origin);
-      const delegated = levels.slice(0, levels.map(isOwnedByUser).lastIndexOf(true) + 1);
+      const delegated = delegatedLevels(this.selfAndOuterLevelsOf(origin));
       if (delegated.length === 0) throw error;
       return delegated.some((level) => this.enterAtOrBelow(level, process)) || !hasPid(process);
     }
@@ -764,13 +763,18 @@ function memoryUsedIn(path: string): number {
   return Number(readLimit(path, 'memory.current') ?? 0);
 }
 
-// A user can get a cgroup of root's into a delegated cgroup, such as a capability record, so the parent's owner does
-// not show who has chosen a name. The user cannot remove or replace the outermost delegated cgroup.
+// Returns the owner of the nearest user-owned ancestor. The direct parent is not enough, because a delegated cgroup
+// can contain root-owned cgroups, such as capability records.
 function nearestUserAbove(path: string): { uid: number; gid: number } | undefined {
   const parent = dirname(path);
   if (!existsSync(cgroupFile(parent, 'cgroup.procs'))) return undefined; // outside the cgroup file system
   const owner = attempt(() => statSync(cgroupFile(parent)));
   return owner !== undefined && owner.uid !== 0 ? owner : nearestUserAbove(parent);
+}
+
+// Cuts a list of nested cgroups, innermost first, after the outermost cgroup that a user owns.
+function delegatedLevels(levels: readonly string[]): string[] {
+  return levels.slice(0, levels.map(isOwnedByUser).lastIndexOf(true) + 1);
 }
 
 function isOwnedByUser(path: string): boolean {

@@ -1,6 +1,9 @@
 // Tests the agent's journal, a bounded list of recent events that one kind of entry must not be able to
 // flood.
-import { escapeControls, Journal, type Logger } from '../../../../../agent/platform/daemon/log';
+import { createLogger, Journal, type Logger } from '../../../../../agent/platform/daemon/log';
+import { writeLog } from '../../../../../agent/platform/daemon/log-output';
+
+jest.mock('../../../../../agent/platform/daemon/log-output');
 
 test('does not let repeated refusals evict other entries', () => {
   const journal = new Journal(1, { info: () => undefined } as unknown as Logger);
@@ -33,7 +36,8 @@ test('keeps only the start of the names and reasons that a user has chosen', () 
 
 test('escapes the control characters that JSON allows, and keeps the value', () => {
   const name = 'a\u009b2J\u007f\\\u0085é';
-  const escaped = escapeControls(JSON.stringify(name));
-  expect(escaped).toMatch(/^[ -~é]*$/);
-  expect(JSON.parse(escaped)).toBe(name);
+  createLogger('n1').error(name);
+  const line = jest.mocked(writeLog).mock.lastCall?.[0] ?? '';
+  expect(line).toMatch(/^[ -~é]*\n$/);
+  expect(JSON.parse(line)).toMatchObject({ msg: name });
 });
