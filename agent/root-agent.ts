@@ -200,12 +200,14 @@ async function openNode(config: Config, nativeDirectory: string) {
   pidCursor.start(); // before starting helpers, so that their PIDs are in this node's range
   // keep the PIDs of checkpointed jobs free
   pidCursor.avoid(openJobStore(config.paths).neededPids(readBootId()));
-  loadProcReader(nativeDirectory, (pid) =>
+  const hasPrivateProcfs = loadProcReader(nativeDirectory, (pid) =>
     member.log.warn(
       { pid },
       'a process is stalled inside execve or close; check the file systems that it uses',
     ),
   );
+  if (!hasPrivateProcfs)
+    member.log.warn('cannot mount a private procfs; a user may be able to stall the agent');
   loadSchedulingPolicy(nativeDirectory);
   setProgramStarter(new Spawner(nativeDirectory, undefined, member.log).start);
   const nativeSockets = new NativeSockets(nativeDirectory, config.paths.state, member.log);

@@ -56,7 +56,7 @@ static bool read_auxv(struct process_image *image, pid_t pid) {
     Elf64_auxv_t values[64];
     uint64_t vdso = 0;
     snprintf(path, sizeof path, "/proc/%d/auxv", pid);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     ssize_t size = fd < 0 ? -1 : read(fd, values, sizeof values);
     if (fd >= 0) close(fd);
     image->file = 0;
@@ -143,7 +143,7 @@ bool prepare_krgrun_execve(pid_t pid, bool is_script, const char *krgrun,
     struct process_image storage, *image = &storage;
     if (registers->cs != CODE_SEGMENT_64) return fail_redirect("32-bit programs are not supported");
     snprintf(path, sizeof path, "/proc/%d/mem", pid);
-    image->memory = open(path, O_RDWR | O_CLOEXEC);
+    image->memory = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC);
     if (image->memory < 0) return fail_redirect("cannot open the program's memory: %m");
     image->stack = registers->rsp;
     bool ok = read_auxv(image, pid) && read_arguments(image);

@@ -63,7 +63,7 @@ static bool read_execve_arguments(pid_t pid, struct execve_arguments *command) {
 static int open_memory_of(pid_t pid) {
     char path[64];
     snprintf(path, sizeof path, "/proc/%d/mem", pid);
-    return open(path, O_RDONLY | O_CLOEXEC);
+    return open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 
 static const char WHITESPACE[] = " \t\n", WORD_DELIMITERS[] = " \t\n;&|<>()`";

@@ -73,7 +73,8 @@ static int find_mapping(uint32_t pid, mapping_matcher *matches, const struct map
     char path[32];
     int result = 0, offset;
     snprintf(path, sizeof path, "/proc/%u/maps", pid);
-    FILE *maps = fopen(path, "re");
+    FILE *maps =
+        fdopen(open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC), "r"); /* the owner can lease the file */
     if (maps == NULL) return -1;
     while (result == 0 && getline(&line, &capacity, maps) > 0) {
         /* Only a search by address can match a private mapping, so skip the cost of parsing. */

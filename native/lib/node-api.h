@@ -24,6 +24,7 @@ int napi_create_double(napi_env, double, napi_value *);
 int napi_create_string_utf8(napi_env, const char *text, size_t length, napi_value *);
 int napi_create_function(napi_env, const char *name, size_t length, napi_callback *, void *data,
                          napi_value *);
+int napi_set_named_property(napi_env, napi_value object, const char *name, napi_value);
 int napi_throw_error(napi_env, const char *code, const char *message);
 
 /* Each addon defines this entry point, which returns the module's exports. */

@@ -23,6 +23,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/mount.h>
 #include <poll.h>
 #include <pthread.h>
 #include <sched.h>
@@ -33,6 +34,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -59,10 +61,31 @@ enum outcome { ANSWERED, BLOCKED, EXITED };
  */
 static pthread_mutex_t lock;
 static char program[PATH_MAX];
+static int private_procfs; /* -1 if the process may not mount one */
+static int procfs;         /* `private_procfs`, or else the shared /proc */
 static struct reader current;
 static struct abandoned_reader *abandoned;
 static time_t reaped_at_s;
 static struct reply reply;
+
+/* Returns a new instance of procfs without a mount point, or -1. See private-procfs.ts. */
+static int mount_procfs(void) {
+    const int context = (int)syscall(SYS_fsopen, "proc", FSOPEN_CLOEXEC);
+    const bool is_created = syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, "subset", "pid", 0) == 0 &&
+                            syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0;
+    const int root = is_created ? (int)syscall(SYS_fsmount, context, FSMOUNT_CLOEXEC, MOUNT_ATTR_RDONLY) : -1;
+    close(context);
+    if (root < 0) return -1;
+    /* Stays open to pin the path in the shared /proc, whose lookup then needs no directory lock. */
+    char link[32];
+    snprintf(link, sizeof link, "/proc/self/fd/%d", root);
+    open(link, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    return root;
+}
+
+static bool identify(const char *directory, struct stat *identity) {
+    return fstatat(procfs, relative_to_proc(directory), identity, AT_SYMLINK_NOFOLLOW) == 0;
+}
 
 /* The program has the addon's path without the extension. */
 __attribute__((constructor)) static void initialize(void) {
@@ -70,6 +93,8 @@ __attribute__((constructor)) static void initialize(void) {
     pthread_mutexattr_init(&attributes);
     pthread_mutexattr_setprotocol(&attributes, PTHREAD_PRIO_INHERIT);
     pthread_mutex_init(&lock, &attributes);
+    private_procfs = mount_procfs();
+    procfs = private_procfs >= 0 ? private_procfs : open("/proc", O_PATH | O_CLOEXEC);
     Dl_info addon;
     if (dladdr(&lock, &addon) != 0)
         snprintf(program, sizeof program, "%.*s", (int)(strlen(addon.dli_fname) - strlen(".node")),
@@ -82,6 +107,7 @@ static pid_t spawn_reader(int input, int output) {
     posix_spawn_file_actions_t actions;
     posix_spawn_file_actions_init(&actions);
     const bool is_started =
+        posix_spawn_file_actions_addfchdir_np(&actions, procfs) == 0 &&
         posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO) == 0 &&
         posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO) == 0 &&
         posix_spawn(&pid, program, &actions, NULL, (char *[]){program, NULL}, environ) == 0;
@@ -106,7 +132,7 @@ static void abandon_reader(const char *directory) {
     struct abandoned_reader *entry = current.pid == 0 ? NULL : calloc(1, sizeof *entry);
     if (entry != NULL) {
         *entry = (struct abandoned_reader){.next = abandoned, .pid = current.pid};
-        if (lstat(directory, &entry->identity) == 0) strcpy(entry->directory, directory);
+        if (identify(directory, &entry->identity)) strcpy(entry->directory, directory);
         abandoned = entry;
     }
     current.pid = 0;
@@ -121,8 +147,8 @@ static bool start_reader(void) {
     close(requests[0]);
     close(replies[1]);
     char path[64];
-    snprintf(path, sizeof path, "/proc/%d/stat", current.pid);
-    if (current.pid != 0 && (current.stat = open(path, O_RDONLY | O_CLOEXEC)) >= 0) return true;
+    snprintf(path, sizeof path, "%d/stat", current.pid);
+    if (current.pid != 0 && (current.stat = openat(procfs, path, O_RDONLY | O_CLOEXEC)) >= 0) return true;
     abandon_reader("");
     return false;
 }
@@ -158,7 +184,7 @@ static enum outcome exchange(const struct request *request) {
  */
 static bool is_same_process(const struct abandoned_reader *entry) {
     struct stat now;
-    return lstat(entry->directory, &now) == 0 && now.st_ino == entry->identity.st_ino &&
+    return identify(entry->directory, &now) && now.st_ino == entry->identity.st_ino &&
            memcmp(&now.st_ctim, &entry->identity.st_ctim, sizeof now.st_ctim) == 0;
 }
 
@@ -235,8 +261,14 @@ static napi_value exported_read(napi_env environment, void *call) {
     return result;
 }
 
-/* The entry point of a Node-API addon. The module's export is the function itself. */
+/*
+ * The entry point of a Node-API addon. The module's export is the function itself. Its property `procfs` is
+ * the descriptor of the private procfs, if there is one.
+ */
 napi_value napi_register_module_v1(napi_env environment, napi_value exports) {
     napi_create_function(environment, "read", NAPI_AUTO_LENGTH, exported_read, NULL, &exports);
+    napi_value fd;
+    if (private_procfs >= 0 && napi_create_double(environment, private_procfs, &fd) == 0)
+        napi_set_named_property(environment, exports, "procfs", fd);
     return exports;
 }

@@ -3,7 +3,7 @@
  * reader if a read blocks. addon.c is the agent's side, and explains why a read can block.
  *
  * Requests arrive on stdin, and replies leave on stdout; see protocol.h. The program exits when the agent has
- * closed either pipe. The program parses none of the data.
+ * closed either pipe. The program parses none of the data. Its working directory is the agent's procfs.
  */
 #include "proc-reader/protocol.h"
 
@@ -22,7 +22,7 @@ enum { MAX_NAMES = 4096 }; /* of a directory */
 
 /* Reads a single-record file. Returns the length, or a negative errno. */
 static ssize_t read_file(const char *path, char *text, size_t capacity) {
-    int file = open(path, O_RDONLY | O_CLOEXEC);
+    int file = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC); /* a guest can lease its namespace's files */
     if (file < 0) return -errno;
     ssize_t length = read(file, text, capacity);
     if (length < 0) length = -errno;
@@ -65,7 +65,8 @@ static void read_entries(struct request *request, struct reply *reply) {
     char *rest = NULL, *end = reply->result;
     char *path = strtok_r(request->paths, " ", &rest);
     for (int count = 0; path != NULL && count < max_count; count++, path = strtok_r(NULL, " ", &rest)) {
-        int32_t length = (int32_t)READERS[request->kind](path, end + sizeof length, capacity);
+        int32_t length =
+            (int32_t)READERS[request->kind](relative_to_proc(path), end + sizeof length, capacity);
         memcpy(end, &length, sizeof length);
         end += sizeof length + (length > 0 ? (size_t)length : 0);
     }

@@ -8,6 +8,7 @@
 #include <limits.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 enum {
     MAX_ENTRIES = 64,
@@ -22,6 +23,11 @@ struct request {
     uint32_t kind;                           /* an enum entry_kind */
     char paths[PIPE_BUF - sizeof(uint32_t)]; /* separated by spaces */
 };
+
+/* Returns a path below /proc relative to that directory, so that the path fits any instance of procfs. */
+static inline const char *relative_to_proc(const char *path) {
+    return strncmp(path, "/proc/", strlen("/proc/")) == 0 ? path + strlen("/proc/") : path;
+}
 
 /* A reply ends after `result_bytes` bytes of `result`. */
 struct reply {

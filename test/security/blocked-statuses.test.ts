@@ -2,6 +2,7 @@
 // race needs two CPUs and 65,536 groups, so these tests replace the addon with one whose readers fail.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
+import { treeUser } from '../../agent/platform/linux/proc/credentials';
 import {
   loadProcReader,
   readStatusFile,
@@ -20,12 +21,19 @@ function readStatusWith(read: AddonRead): string {
   return readStatusFile(`/proc/${sleeper.pid}`);
 }
 
+const blockStatuses: AddonRead = (_directory, path, _kind, buffer) => {
+  buffer.writeInt32LE(0);
+  return !path.endsWith('/status');
+};
+
 test('does not read a status itself that has blocked its readers', () => {
-  const status = readStatusWith((_directory, path, _kind, buffer) => {
-    buffer.writeInt32LE(0);
-    return !path.endsWith('/status');
-  });
-  expect(status).toMatch(/^Name:\t\?\n[^]*^NoNewPrivs:\t1$/m);
+  expect(readStatusWith(blockStatuses)).toMatch(/^Name:\t\?\n[^]*^NoNewPrivs:\t1$/m);
+});
+
+test("grants none of root's rights to a process with UID 0 whose status is unknown", () => {
+  const status = readStatusWith(blockStatuses);
+  expect(treeUser([status])).toMatchObject({ user: { uid: 65_534 }, reason: expect.anything() });
+  expect(status).toMatch(/^CapEff:\t0$/m);
 });
 
 test('reads a status itself if no reader can start', () => {

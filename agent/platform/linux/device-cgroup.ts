@@ -2,11 +2,10 @@
 // `DeviceAllow=` and Slurm's `ConstrainDevices` use that controller there, instead of a BPF program. A process that
 // the agent starts or restores is in the agent's own v1 cgroups, and would lose the restriction.
 import { randomUUID } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findV1Mount } from './idle-priority';
-import { readMountTable } from './proc/read-text';
+import { readMountTable, readProcFile } from './proc/read-text';
 
 const RESULT_TTL_MS = 5000;
 
@@ -51,7 +50,7 @@ function isStricterCached(path: string, agentPath: string): Promise<boolean> {
 
 // Throws if the process has exited. A very long cgroup path makes the read fail too.
 function readDevicesPath(pid: number): string | undefined {
-  return devicesPathIn(readFileSync(`/proc/${pid}/cgroup`, 'utf8'));
+  return devicesPathIn(readProcFile(`/proc/${pid}/cgroup`, 'utf8'));
 }
 
 /** Returns the v1 cgroup of `devices` in the text of /proc/PID/cgroup. A name can contain any line separator but "\n". */

@@ -2,7 +2,6 @@
 // The agent never opens or stats a user's file itself, because a file system can block a caller forever. A
 // blocked helper is killed after a timeout.
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -32,7 +31,7 @@ import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
 import { subordinateOwnerOf } from '../linux/subordinate-ids';
 import { refSuffix, type ProcessRef } from '../linux/proc/process-ref';
-import { unlessOutOfDescriptors } from '../linux/proc/read-text';
+import { readProcFile, unlessOutOfDescriptors } from '../linux/proc/read-text';
 
 // How long a query may stay blocked. Most queries take less than a millisecond, and the command-line tools wait only 3 s for the
 // agent.
@@ -571,7 +570,7 @@ class Helper {
 // them is runnable. The helper forks a child for each lookup with a user's credentials.
 function activityOf(pid: number): string | undefined {
   if (readStat(pid)?.state === 'R') return undefined;
-  const children = attempt(() => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')) ?? '';
+  const children = attempt(() => readProcFile(`/proc/${pid}/task/${pid}/children`)) ?? '';
   const activities = (children.match(/\d+/g) ?? []).map((child) => activityOf(Number(child)));
   return activities.includes(undefined) ? undefined : JSON.stringify([readThreadTimes(pid, pid), activities]);
 }

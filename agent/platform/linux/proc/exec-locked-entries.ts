@@ -22,6 +22,7 @@ import {
   substituteLongStatus,
   substituteStatus,
 } from './long-statuses';
+import { privateProcPath, usePrivateProcfs } from './private-procfs';
 import { attempt, BUFFER_BYTES, readLongProcFile, readProcFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
@@ -61,17 +62,20 @@ let stalledReads = 0;
  * limit until `limitWaitsForExec` is called.
  *
  * @param onStall is called for a stalled process, unless its user has another one
+ * @returns false if the process may not mount a private procfs (private-procfs.ts)
  * @throws if the addon or the program krg-proc-reader is missing
  */
-export function loadProcReader(nativeDirectory: string, onStall: (pid: number) => void): void {
+export function loadProcReader(nativeDirectory: string, onStall: (pid: number) => void): boolean {
   const module = { exports: {} };
   accessSync(join(nativeDirectory, 'krg-proc-reader')); // without the program, every process would seem stalled
   process.dlopen(module, join(nativeDirectory, 'krg-proc-reader.node'));
   const buffer = Buffer.allocUnsafeSlow(MAX_ENTRIES * (LENGTH_BYTES + MAX_ENTRY_BYTES));
-  const read = module.exports as AddonRead;
+  const read = module.exports as AddonRead & { readonly procfs?: number };
+  if (read.procfs !== undefined) usePrivateProcfs(read.procfs);
   const isBlocked = (directory: string): boolean => !read(directory, '', 0, buffer);
   addon = { read, buffer, stalls: new StallTracker(isBlocked), onStall };
   setEnvironmentData(DIRECTORY_KEY, nativeDirectory);
+  return read.procfs !== undefined;
 }
 
 /**
@@ -231,7 +235,7 @@ function lastStatOf(pid: number): string | undefined {
 // Each process gets a new inode for /proc/PID. The kernel keeps the inode at least while a file below the directory
 // is open, as in schedstat.ts. Inode numbers repeat after 2^32 allocations, hence the time.
 function identifyDirectory(directory: string): string | undefined {
-  const found = attempt(() => lstatSync(directory, { throwIfNoEntry: false }));
+  const found = attempt(() => lstatSync(privateProcPath(directory), { throwIfNoEntry: false }));
   return found && `${found.ino} ${found.ctimeMs}`;
 }
 

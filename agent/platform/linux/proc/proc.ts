@@ -13,6 +13,7 @@ import {
   readStatText,
   readStatusFile,
 } from './exec-locked-entries';
+import { privateProcPath } from './private-procfs';
 import { attempt, OpenProcFile, readMountTable, readProcFile, requireProcTable } from './read-text';
 
 export { attempt };
@@ -177,7 +178,7 @@ export function onePerProcessGroup<T extends { readonly outerPid: number }>(proc
 
 /** Lists all PIDs in the caller's PID namespace. */
 export function listPids(): number[] {
-  const pids = readdirSync('/proc')
+  const pids = readdirSync(privateProcPath('/proc'))
     .map(Number)
     .filter((pid) => pid > 0);
   forgetOtherProcesses(pids);
@@ -223,7 +224,7 @@ export function readStat(pid: number): ProcStat | undefined {
 
 /** Lists the thread IDs of a process. The list is empty if the process has exited. */
 export function listTasks(pid: number): number[] {
-  return attempt(() => readdirSync(`/proc/${pid}/task`).map(Number)) ?? [];
+  return attempt(() => readdirSync(privateProcPath(`/proc/${pid}/task`)).map(Number)) ?? [];
 }
 
 /** The bit of `ProcStat.flags` that marks a thread that is exiting or has exited (linux/sched.h). */
@@ -313,7 +314,7 @@ export function readLoginUid(pid: number): number | undefined {
  * root the owner of the /proc files of such a process.
  */
 export function isNonDumpable(pid: number, uid: number): boolean {
-  const owner = attempt(() => lstatSync(`/proc/${pid}/status`).uid);
+  const owner = attempt(() => lstatSync(privateProcPath(`/proc/${pid}/status`)).uid);
   return owner !== undefined && owner !== uid;
 }
 

@@ -1,9 +1,9 @@
 // Reads the /proc files that describe the credentials and limits of a process. For remote exec, the agent
 // uses this snapshot to start a program on another node with the same settings as the requesting process.
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readLockedFile, readStatusFile } from './exec-locked-entries';
 import { attempt, readLoginUid, readProcLink } from './proc';
+import { readProcFile } from './read-text';
 
 /** The raw texts of files in /proc/PID. `cwd` is the unmodified link target, and can end in " (deleted)". */
 export interface ProcessSnapshot {
@@ -49,7 +49,7 @@ export function readScheduling(
  * namespace resets the bounding set, so the status of such a process shows privileges that the process lacks.
  */
 export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
-  const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, 'latin1');
+  const read = (name: string): string => readProcFile(`/proc/${pid}/${name}`);
   const scheduling = readScheduling(pid);
   if (scheduling === undefined) return undefined;
   const snapshot = attempt(() => ({

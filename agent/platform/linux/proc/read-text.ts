@@ -4,6 +4,7 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../../proto/errors';
 import { mainThreadLimit, TooLargeForMainThread } from '../../daemon/worker-jobs';
+import { openProcFile } from './private-procfs';
 
 /** `names` decodes UTF-8 and escapes all other bytes, as in byte-text.ts. */
 type Encoding = 'latin1' | 'utf8' | 'names';
@@ -48,7 +49,7 @@ function isDescriptorShortage(error: unknown): boolean {
  * stat and cgroup. Throws if the file cannot be opened or read.
  */
 export function readProcFile(path: string, encoding: Encoding = 'latin1'): string {
-  const file = openSync(path, 'r');
+  const file = openProcFile(path);
   try {
     return readOpenFile(file, encoding);
   } finally {
@@ -120,7 +121,7 @@ export function requireProcTable(path: string): string {
  * `maxBytes`. Throws if the file cannot be opened or read.
  */
 export function readLongProcFile(path: string, maxBytes = Infinity): string {
-  const file = openSync(path, 'r');
+  const file = openProcFile(path);
   try {
     let text = '';
     for (
