@@ -430,6 +430,18 @@ test("takes no other filter for krgrun's, after a restart of a tree in which onl
   expect(stdout).toMatch(/a seccomp filter.*caller-confined/s);
 });
 
+test("records krgrun's filter for no earlier child of a program that registers late", async () => {
+  const earlier = `${CONFINE} landlock ${CONFINE} seccomp sh -c "echo \\$\\$ >earlier; exec sleep 600"`;
+  const program = `sh -c "sleep 600 & echo \\$! >later; wait"`;
+  const { stdout } = await shell(`cd $(mktemp -d); chmod 777 .; mv /run/krg/run.sock /run/krg/away.sock
+    ${AS_USER} sh -c '${earlier} & exec krgrun --no-io-uring ${program}' </dev/null >/dev/null 2>&1 &
+    until [ -s earlier ] && [ -s later ]; do sleep 0.05; done; mv /run/krg/away.sock /run/krg/run.sock
+    cgroup_of() { grep ^0:: /proc/$1/cgroup; }
+    until [ "$(cgroup_of $(<later))" != "$(cgroup_of self)" ]; do sleep 0.05; done
+    cgroup_of $(<later); cgroup_of $(<earlier); kill $(cat earlier later); wait`);
+  expect(stdout.split('\n', 2).map((cgroup) => cgroup.includes('.f1'))).toEqual([true, false]);
+});
+
 // A confined service with UID 0 can start a child in any cgroup, with clone3(2).
 describe("a confined process that has joined a cgroup of krg's", () => {
   const CGROUPS = '$(findmnt -nt cgroup2 -o target | head -1)';

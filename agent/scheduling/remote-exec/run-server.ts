@@ -76,6 +76,7 @@ const TRANSIENT_LAUNCH_CODES: ReadonlySet<string | undefined> = new Set([
 ]);
 const RUN_HERE = encodeFrame(FRAME.runHere);
 const RUN_QUEUED = encodeFrame(FRAME.runQueued);
+const MAX_PROBED_DESCENDANTS = 256; // of a late registration; the others cannot migrate
 const RELEASE_TIMEOUT_MS = 2000;
 const REQUEST_TIMEOUT_MS = 10_000; // generous: krgrun sends its request immediately
 const OPTIONS_WITH_VALUE: ReadonlySet<string> = new Set([
@@ -285,18 +286,30 @@ export class RunServer {
     const process = table.byPid(pid);
     if (process === undefined || !isOwnedByCaller(process, caller) || !sharePidNamespace(process, helper))
       return answerOf(refuse('unregistered-process-not-found', { pid }).error);
+    const hasOnlyKrgrunFilter = async (member: NodeProcess): Promise<boolean> => {
+      const { outerPid, stat } = member;
+      const procInode = readProcInode(outerPid) ?? 0;
+      const peer = { ...caller, pid: outerPid, startTicks: stat.startTicks, procInode };
+      return (
+        hasClaimedFilter(this.agent, runRequest, member) &&
+        (await this.callers.whyConfined(peer, 'control')) === undefined
+      );
+    };
     // The program may have confined itself since krgrun forked the helper.
-    const { outerPid, stat } = process;
-    const procInode = readProcInode(outerPid) ?? 0;
-    const program = { ...caller, pid: outerPid, startTicks: stat.startTicks, procInode };
-    const filtered =
-      hasClaimedFilter(this.agent, runRequest, process) &&
-      (await this.callers.whyConfined(program, 'control')) === undefined;
+    const filtered = await hasOnlyKrgrunFilter(process);
     // Skip descendants that belong to another user, such as those started through sudo.
-    const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller));
+    const descendants = table
+      .treeOf(process)
+      .slice(1)
+      .filter((member) => isOwnedByCaller(member, caller));
+    // A descendant may be older than krgrun, and so have a filter and a Landlock domain of its own.
+    const heirs = filtered ? [] : descendants;
+    if (filtered)
+      for (const member of descendants.slice(0, MAX_PROBED_DESCENDANTS))
+        if (await hasOnlyKrgrunFilter(member)) heirs.push(member);
     const nodes = this.capabilities.nodeSets(process);
     const isAdopted = this.capabilities.adopt(
-      callerProcesses,
+      [process, ...heirs],
       caller.uid,
       { locked, filtered, nodes },
       capabilities,
