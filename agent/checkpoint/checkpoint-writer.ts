@@ -457,6 +457,7 @@ export class CheckpointWriter {
     const dumpFacts = {
       imageUser: withHomeIds(agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
+      hasInternetSockets: facts.internetSockets.length > 0,
       hasShimFilter: countNotifyFilters(agent, root.outerPid) > 0,
       checkFilters: () => foreignFilterReason(agent, root, facts.processes),
       waits: threads,

@@ -7,6 +7,7 @@
  * its RPC request. It then drops the capabilities that were needed to enter, and only then gets its socket.
  */
 #include "preload/no-libc.h"
+#include "preload/tcp-scan.h"
 
 #include <fcntl.h>
 #include <linux/capability.h>
@@ -115,5 +116,7 @@ ssize_t recv(int fd, void *buffer, size_t size, int flags) {
                      : "a"(SYS_recvfrom), "D"((long)fd), "S"(buffer), "d"(size), "r"(fourth), "r"(fifth),
                        "r"(sixth)
                      : "rcx", "r11", "memory");
+    if (result > 0 && (size_t)result <= size && inspect_dump_request != NULL)
+        inspect_dump_request(buffer, (size_t)result);
     return preload_set_errno(result);
 }

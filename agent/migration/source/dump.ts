@@ -68,6 +68,8 @@ export interface DumpInputs {
   readonly foreignMountFiles: ReadonlyMap<string, string>;
   /** True if the tree has an inotify instance. */
   readonly usesInotify: boolean;
+  /** True if the tree has a TCP, UDP or ping socket. */
+  readonly hasInternetSockets: boolean;
   /** True if the processes have the shim's seccomp filter. */
   readonly hasShimFilter: boolean;
   /** Calls `foreignFilterReason` for the tree. */
@@ -107,6 +109,7 @@ export async function runDump(
     areSameFiles,
     foreignMountFiles,
     usesInotify,
+    hasInternetSockets,
     hasShimFilter,
     checkFilters,
     transferredLocks,
@@ -125,6 +128,7 @@ export async function runDump(
     threadCount: waits.size,
     channels,
     externalKeys: [...foreignMountFiles.keys(), ...[...serviceSocketInodes].map((inode) => `unix[${inode}]`)],
+    mayHaveTcpSockets: hasInternetSockets || channels.some(({ kind }) => kind === 'sock'),
     hasFileLocks: transferredLocks.length > 0 || processes.some((process) => process.keptFds.length > 0),
     parent:
       tree.precopyRounds > 0 && tree.precopyTracker === undefined ? String(tree.precopyRounds) : undefined,

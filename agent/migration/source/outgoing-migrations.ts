@@ -451,6 +451,7 @@ export class OutgoingMigrations {
     const dumpInputs = {
       imageUser: withHomeIds(this.agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
+      hasInternetSockets: facts.internetSockets.length > 0,
       hasShimFilter: countNotifyFilters(this.agent, root.outerPid) > 0,
       checkFilters: () => foreignFilterReason(this.agent, root, facts.processes),
       waits,

@@ -48,6 +48,9 @@ export function deletedFileReason(
 // the network proxy (native/netproxy). CRIU therefore restores fresh, unconnected sockets in their place.
 const SOCKET_OPTIONS = { tcp_close: true, tcp_skip_in_flight: true } as const;
 
+// Makes krg-skip.so omit CRIU's scan for TCP sockets. As in native/preload/tcp-scan.c.
+const NO_TCP_KEY = 'krg[no-tcp-sockets]';
+
 // How long CRIU may take to attach to all threads: its own default, plus the time that a busy machine needs for
 // many threads.
 const SEIZE_TIMEOUT_S = 10;
@@ -71,6 +74,8 @@ export interface DumpOptions {
    * peer CRIU must not look for.
    */
   readonly externalKeys?: readonly string[];
+  /** False shortens the dump of a tree that has no TCP socket. */
+  readonly mayHaveTcpSockets?: boolean;
   /**
    * The directory of the last pre-copy round, relative to `directory`. Pages that were not written since that
    * round are not dumped again.
@@ -116,6 +121,7 @@ export function dumpRequest(options: DumpOptions): Buffer {
     external: [
       ...new Set(options.channels.filter((channel) => channel.kind !== 'file').map((channel) => channel.key)),
       ...(options.externalKeys ?? []),
+      ...(options.mayHaveTcpSockets === false ? [NO_TCP_KEY] : []),
     ],
   });
 }
