@@ -114,6 +114,35 @@ migrate.wait()`;
   expect(stderr).toContain('[forks-too-fast]');
 });
 
+test.each([
+  ['checkpoint', 'checkpoint $pid'],
+  ['migration', 'migrate $pid n2'],
+])("returns a child's new orphan to that child's cgroup after a %s", async (name, command) => {
+  // The tree runs in the freeze cgroup until the vfork child exits, which waits for the orphan.
+  const program = `
+import ctypes, os, time
+orphan_file = "/tmp/orphan-%d" % os.getpid()
+if not os.fork():
+    inner = os.environ["service"] + "/inner"
+    os.mkdir(inner)
+    with open(inner + "/cgroup.procs", "w") as members: members.write("0")
+    print(os.getppid(), flush=True)
+    while "freeze-" not in open("/proc/self/cgroup").read(): time.sleep(0.01)
+    os.system("sleep 600 </dev/null >/dev/null 2>&1 & echo $! >" + orphan_file)
+elif not ctypes.CDLL(None).syscall(56, 0x4000 | 17, 0, 0, 0, 0): # clone(CLONE_VFORK | SIGCHLD)
+    while not os.path.exists(orphan_file): time.sleep(0.01)
+    os._exit(0)
+else: os.wait()
+time.sleep(600)`;
+  const line = `${enterService(name)}; exec ${AS_USER} /usr/bin/python3 -c "$0"`;
+  const run = lab.spawn('n1', ['bash', '-c', line, program], { cwd: '/', stdin: '' });
+  const [, pid] = await run.waitForOutput(/^(\d+)\n/);
+  const { stdout } = await shell(`pid=${pid}; until [ $(ps -o state= $pid) = D ]; do sleep 0.01; done
+    ${command} 2>&1 >/dev/null && grep ^0:: /proc/$(</tmp/orphan-$pid)/cgroup
+    kill -KILL $pid $(pgrep -P $pid) $(</tmp/orphan-$pid); rm /tmp/orphan-$pid`);
+  expect(stdout).toBe(`0::/slice/${name}/inner\n`);
+});
+
 describe('a process whose cgroup refuses its return', () => {
   const leaser = `
 import fcntl, os, signal, time
@@ -153,12 +182,12 @@ test('also returns a process that enters the freeze cgroup during a rollback', a
   // On a node with one CPU, no real fork falls between the agent's listing and its moves.
   const script = `
     const { Cgroups } = require("${DIST}/platform/linux/cgroups");
-    const { returnToOrigins } = require("${DIST}/migration/source/return-to-origins");
+    const { returnToOrigin } = require("${DIST}/migration/source/return-to-origin");
     const [freezer, origin, ...pids] = process.argv.slice(1);
     const enter = () => pids.length > 0 && Cgroups.add(freezer, Number(pids.pop()));
     const returnTo = (...args) => (enter(), new Cgroups().returnTo(...args));
     enter();
-    returnToOrigins({ returnTo }, freezer, () => origin).then(console.log);`;
+    returnToOrigin({ returnTo }, freezer, origin).then(console.log);`;
   const { stdout } = await shell(`${enterService('forking')}; mkdir $service-freezer
     sleep 600 >/dev/null 2>&1 & first=$!; sleep 600 >/dev/null 2>&1 & second=$!
     ${process.execPath} -e '${script}' $service-freezer $service $first $second

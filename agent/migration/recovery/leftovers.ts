@@ -122,8 +122,10 @@ function thawUnrecordedCgroups(
   for (const name of cgroups.childNames('freeze')) {
     const path = cgroups.path(`freeze/${name}`);
     if (recordedPaths.has(path)) continue;
-    for (const member of Cgroups.membersOf(path)) Cgroups.tryAdd(cgroups.path(''), member);
-    Cgroups.remove(path);
+    for (const part of [...cgroups.childNames(`freeze/${name}`).map((child) => join(path, child)), path]) {
+      for (const member of Cgroups.membersOf(part)) Cgroups.tryAdd(cgroups.path(''), member);
+      Cgroups.remove(part);
+    }
   }
   for (const guest of guests.all()) {
     const path = guests.cgroupOf(guest.record);

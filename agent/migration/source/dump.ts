@@ -123,6 +123,7 @@ export async function runDump(
   const isGuest = root.kind === 'guest';
   const obstacle = whyNotDumped(tree, criu.owner);
   if (obstacle !== undefined) return obstacle;
+  if (isOriginal) frozen.releaseOrphans(tree);
   const dumping = requestDump(frozen, criu, tree, {
     pid: isGuest ? root.pid : root.outerPid,
     threadCount: waits.size,

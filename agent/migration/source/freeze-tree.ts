@@ -179,7 +179,7 @@ export async function freezeTree(
   await freeze();
   if (findLock !== undefined) await freezeWithoutLocks(root, { freeze, thaw }, findLock);
   if (tree.record.isOriginal) {
-    inheritOrigins(agent.table, frozen, tree, root);
+    inheritOrigins(frozen, tree);
     assertGathered(agent.table, tree, root);
   }
   recheckLandlock();
@@ -203,7 +203,7 @@ async function gatherInFreezeCgroup(
     if (round >= ROUNDS_WITHOUT_DELAY) await pause(POLL_DELAY_MS * round);
     agent.table.refreshChanged();
     if (hasEnded(root)) throw new RefusalError(refusal('process-exited', { pid: root.pid }));
-    const gathered = new Set(Cgroups.pidsIn(tree.freezeCgroup));
+    const gathered = new Set(Cgroups.pidsInSubtree(tree.freezeCgroup));
     const missing = agent.table.treeOf(root).filter((process) => !gathered.has(process.outerPid));
     if (missing.length === 0) return;
     // The cgroup's list also lacks the children that have exited since the scan, and a tree that forks continuously
@@ -214,10 +214,13 @@ async function gatherInFreezeCgroup(
     if (outside.length === 0 && previous.size === 0) return;
     straggler = outside.find(({ outerPid }) => previous.has(outerPid));
     const unconfined = await checkCgroups(agent, outside);
-    frozen.update(tree, { origins: { ...origins, ...tree.record.origins } });
+    frozen.addOrigins(tree, origins);
+    const partitions = new Map(frozen.partitionsOf(tree).map(({ origin, path }) => [origin, path]));
     // Failures are ignored: a process that has exited is absent from the next round's process table.
-    for (const { outerPid, stat } of unconfined)
-      Cgroups.tryAdd(tree.freezeCgroup, { outerPid, startTicks: stat.startTicks });
+    for (const { outerPid, stat } of unconfined) {
+      const partition = partitions.get(origins[outerPid] ?? '') ?? tree.freezeCgroup;
+      Cgroups.tryAdd(partition, { outerPid, startTicks: stat.startTicks });
+    }
   }
   throw straggler === undefined
     ? refusalFor('forks-too-fast', root)
@@ -226,7 +229,7 @@ async function gatherInFreezeCgroup(
 
 // A process that has evaded every scan of the gathering is neither frozen nor checked.
 function assertGathered(table: ProcessTable, tree: FrozenTree, root: NodeProcess): void {
-  const gathered = new Set(Cgroups.pidsIn(tree.freezeCgroup));
+  const gathered = new Set(Cgroups.pidsInSubtree(tree.freezeCgroup));
   if (table.treeOf(root).some((process) => !gathered.has(process.outerPid) && !hasEnded(process)))
     throw refusalFor('forks-too-fast', root);
 }
@@ -239,14 +242,14 @@ function refusalFor(
 }
 
 // Records the origin (the cgroup to return to after the thaw) of each process that was forked after the
-// gathering. Such a process belongs in the original cgroup of its parent.
-function inheritOrigins(table: ProcessTable, frozen: FrozenTrees, tree: FrozenTree, root: NodeProcess): void {
-  const origins = { ...tree.record.origins };
-  for (const { outerPid, parentOuterPid } of table.treeOf(root)) {
-    const origin = origins[outerPid] ?? origins[parentOuterPid];
-    if (origin !== undefined) origins[outerPid] = origin;
-  }
-  if (Object.keys(origins).length > Object.keys(tree.record.origins).length) frozen.update(tree, { origins });
+// gathering.
+function inheritOrigins(frozen: FrozenTrees, tree: FrozenTree): void {
+  const added = frozen.partitionsOf(tree).flatMap(({ path, origin }) =>
+    Cgroups.pidsIn(path)
+      .filter((outerPid) => tree.record.origins[outerPid] !== origin)
+      .map((outerPid) => [outerPid, origin] as const),
+  );
+  frozen.addOrigins(tree, Object.fromEntries(added));
 }
 
 // Omits the processes that are gone or are in the freeze cgroup already.
@@ -258,7 +261,8 @@ function readOriginCgroups(
   const found = processes.map(({ outerPid }) => [outerPid, agent.cgroups.pathOf(outerPid)] as const);
   return Object.fromEntries(
     found.filter(
-      (entry): entry is readonly [number, string] => entry[1] !== undefined && entry[1] !== freezeCgroup,
+      (entry): entry is readonly [number, string] =>
+        entry[1] !== undefined && !`${entry[1]}/`.startsWith(`${freezeCgroup}/`),
     ),
   );
 }

@@ -107,6 +107,18 @@ export interface FrozenRecord {
    * whose own cgroup is frozen in place.
    */
   readonly origins: Readonly<Record<number, string>>;
+  /** The original cgroup of each partition of the freeze cgroup (see `Partition`). */
+  readonly partitionOrigins?: readonly string[];
+}
+
+/**
+ * The part of a freeze cgroup that holds the processes from one original cgroup. The tree keeps running there for a
+ * while, so the kernel, and not the ancestry, must tell where a new child or orphan belongs. The first partition is
+ * the freeze cgroup itself, and each further one is a child cgroup.
+ */
+export interface Partition {
+  readonly path: string;
+  readonly origin: string;
 }
 
 /**
@@ -230,6 +242,39 @@ export class FrozenTrees {
     tree.hold = 'taken-over';
   }
 
+  /** Returns the partitions of an original tree's freeze cgroup. */
+  partitionsOf({ record, freezeCgroup }: Pick<FrozenTree, 'record' | 'freezeCgroup'>): Partition[] {
+    const origins = record.partitionOrigins ?? [Object.values(record.origins)[0] ?? this.cgroups.path('')];
+    return origins.map((origin, index) => ({ origin, path: partitionPath(freezeCgroup, index) }));
+  }
+
+  /** Records the original cgroups of further processes, by outer PID, and creates the missing partitions. */
+  addOrigins(tree: FrozenTree, added: Readonly<Record<number, string>>): void {
+    const { origins, partitionOrigins = [] } = tree.record;
+    if (Object.keys(added).length === 0) return;
+    this.update(tree, {
+      origins: { ...origins, ...added },
+      partitionOrigins: [...new Set([...partitionOrigins, ...Object.values(added)])],
+    });
+    for (const { path } of this.partitionsOf(tree).slice(1)) Cgroups.ensure(path);
+  }
+
+  /**
+   * Lets the processes run again that were orphaned inside the freeze cgroup. They do not migrate, and would
+   * otherwise stay frozen, or be killed with the cgroup. Call only if the tree has no unchecked child.
+   *
+   * @throws if an original cgroup refuses a process
+   */
+  releaseOrphans(tree: FrozenTree): void {
+    const members = new Set(tree.record.processes.map(({ outerPid }) => outerPid));
+    for (const { path, origin } of this.partitionsOf(tree)) {
+      if (Cgroups.pidsIn(path).every((outerPid) => members.has(outerPid))) continue;
+      for (const process of Cgroups.membersOf(path))
+        if (!members.has(process.outerPid) && !this.cgroups.returnTo(origin, process))
+          throw new Error(`process ${process.outerPid} cannot return to its cgroup`);
+    }
+  }
+
   /** Loads the trees that the previous agent left frozen, and marks them as in doubt. */
   adopt(): void {
     for (const record of this.recordStore.readAll()) {
@@ -271,8 +316,12 @@ export class FrozenTrees {
   private gatherInRelocatedFreezer(tree: FrozenTree): void {
     const nestedFreezer = this.nestedFreezerPath(tree);
     Cgroups.copyFreezeState(this.cgroups.make(freezeCgroupName(tree.record)), nestedFreezer);
-    for (const member of Cgroups.membersOf(nestedFreezer)) Cgroups.tryAdd(tree.freezeCgroup, member);
-    Cgroups.remove(nestedFreezer);
+    for (const [index, { path }] of [...this.partitionsOf(tree).entries()].reverse()) {
+      const nested = partitionPath(nestedFreezer, index);
+      Cgroups.ensure(path);
+      for (const member of Cgroups.membersOf(nested)) Cgroups.tryAdd(path, member);
+      Cgroups.remove(nested);
+    }
   }
 
   private nestedFreezerPath({ record }: FrozenTree): string {
@@ -337,7 +386,7 @@ export class FrozenTrees {
 
   /** Returns whether a process is in the freezer cgroup of a tree instead of its usual cgroup. */
   isInFreezer(outerPid: number): boolean {
-    const path = this.cgroups.pathOf(outerPid);
+    const path = this.cgroups.pathOf(outerPid)?.replace(PARTITION_SUFFIX, '');
     return this.all().some((tree) => path === tree.freezeCgroup || path === this.nestedFreezerPath(tree));
   }
 
@@ -361,8 +410,15 @@ export class FrozenTrees {
     tree.pages?.end();
     this.recordStore.remove(tree.record.pid);
     removePrivateDirectory(tree.directory);
-    if (tree.record.isOriginal) Cgroups.remove(tree.freezeCgroup);
+    if (tree.record.isOriginal)
+      for (const { path } of this.partitionsOf(tree).reverse()) Cgroups.remove(path);
   }
+}
+
+const PARTITION_SUFFIX = /\/partition-\d+$/;
+
+function partitionPath(freezeCgroup: string, index: number): string {
+  return index === 0 ? freezeCgroup : `${freezeCgroup}/partition-${index}`;
 }
 
 /** Returns the reference by which root verifies a frozen process, with the process's cluster-wide PID. */

@@ -14,7 +14,7 @@ import {
   type FrozenTree,
   type FrozenTrees,
 } from './frozen-trees';
-import { returnToOrigins } from './return-to-origins';
+import { returnToOrigin } from './return-to-origin';
 import { attempt, readStat } from '../../platform/linux/proc/proc';
 import { SANDBOX_PROGRAM_DIRECTORY } from '../../platform/linux/process-table';
 
@@ -206,7 +206,7 @@ async function runInjector(
   } finally {
     for (const path of transitCgroups) {
       // The owner of a delegated cgroup can make krg-inject's move to the original cgroup fail.
-      await returnToOrigins(cgroups, path, () => origin).catch(() => undefined);
+      await returnToOrigin(cgroups, path, origin).catch(() => undefined);
       Cgroups.remove(path);
     }
   }

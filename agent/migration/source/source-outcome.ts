@@ -19,7 +19,7 @@ import {
   type MemoryHolder,
 } from './frozen-trees';
 import { injectDeputies, type InjectFailure } from './inject-deputies';
-import { returnToOrigins } from './return-to-origins';
+import { returnToOrigin } from './return-to-origin';
 import { settleSocketFiles } from './socket-files';
 import { resumeWaitsLocally } from './thread-waits';
 
@@ -84,11 +84,14 @@ export class SourceOutcome {
     }
   }
 
-  private async leaveFreezeCgroup({ record, freezeCgroup }: FrozenTree): Promise<void> {
+  private async leaveFreezeCgroup(tree: FrozenTree): Promise<void> {
     const { cgroups, journal } = this.agent;
-    const originOf = (outerPid: number): string =>
-      record.origins[outerPid] ?? Object.values(record.origins)[0] ?? cgroups.path('');
-    if (await returnToOrigins(cgroups, freezeCgroup, originOf)) return;
+    const { record } = tree;
+    let hasSurvived = true;
+    // The freeze cgroup itself comes last, because a kill there would also reach the other partitions.
+    for (const { path, origin } of this.frozen.partitionsOf(tree).reverse())
+      hasSurvived = (await returnToOrigin(cgroups, path, origin)) && hasSurvived;
+    if (hasSurvived) return;
     const text = `${record.pid} (${record.comm}) was killed, because its owner has made its cgroup unusable`;
     journal.add('error', text, record);
   }

@@ -51,7 +51,12 @@ function freeze(
     cgroups: { pathOf, plainPathOf: () => '/' },
   } as unknown as AgentContext;
   const tree = { record: { isOriginal: true, origins: {} }, freezeCgroup } as unknown as FrozenTree;
-  return freezeTree(agent, { update: () => undefined } as unknown as FrozenTrees, tree, root);
+  return freezeTree(
+    agent,
+    { addOrigins: () => undefined, partitionsOf: () => [] } as unknown as FrozenTrees,
+    tree,
+    root,
+  );
 }
 
 afterEach(() => {

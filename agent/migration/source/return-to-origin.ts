@@ -3,21 +3,19 @@
 import { Cgroups } from '../../platform/linux/cgroups';
 
 /**
- * Moves every process of the cgroup `path` back to the process's original cgroup. May leave `path` frozen. Kills a
+ * Moves every process of the cgroup `path` back to the cgroup `origin`. May leave `path` frozen. Kills a
  * process if no level of the original, delegated cgroup accepts the process.
  *
- * @param originOf returns the directory of a process's original cgroup
  * @returns false if a process was killed
  * @throws if an original cgroup outside any delegated cgroup refuses a process
  */
-export async function returnToOrigins(
+export async function returnToOrigin(
   cgroups: Pick<Cgroups, 'returnTo'>,
   path: string,
-  originOf: (outerPid: number) => string,
+  origin: string,
 ): Promise<boolean> {
   const returnMembers = (): boolean =>
-    Cgroups.membersOf(path).filter((member) => !cgroups.returnTo(originOf(member.outerPid), member))
-      .length === 0;
+    Cgroups.membersOf(path).filter((member) => !cgroups.returnTo(origin, member)).length === 0;
   returnMembers();
   if (Cgroups.pidsIn(path).length === 0) return true;
   // A running process may have forked meanwhile. The first round avoids a freeze, which interrupts system calls.
