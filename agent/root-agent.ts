@@ -26,6 +26,7 @@ import { calibrate } from './scheduling/balancing/cpu-benchmark';
 import { CapabilityStore } from './migration/trees/capability-store';
 import { whyAccountRefused } from './platform/native/account-check';
 import { CallerCheck } from './migration/trees/caller-check';
+import { limitCgroupDepth } from './platform/linux/cgroup-depth';
 import { Cgroups } from './platform/linux/cgroups';
 import { setProgramStarter } from './platform/linux/child-process';
 import { Checkpoints } from './checkpoint/checkpoints';
@@ -220,6 +221,7 @@ async function openNode(config: Config, nativeDirectory: string) {
   const table = new ProcessTable(nativeDirectory, config.node.id);
   table.setGuestNamespace(guestNamespace.pidNamespace);
   const cgroups = new Cgroups();
+  limitCgroupDepth(member.log);
   return {
     ...member,
     nativeDirectory,

@@ -55,6 +55,12 @@ test.each([
   expect(stderr.match(/\[cgroup-unusable\]/g)).toHaveLength(2);
 });
 
+test('lets no user nest cgroups so deeply that reads of /proc become slow', async () => {
+  const { stdout } = await shell(`${enterService('deep')}
+    exec ${AS_USER} sh -c 'cd $service; for _ in $(seq 100); do mkdir d && cd d || break; done; pwd'`);
+  expect(stdout).toMatch(/\/slice\/deep(\/d){62}\n$/);
+});
+
 test('creates no capability record below the freeze cgroup of a failing migration', async () => {
   // The tree runs in the freeze cgroup while the agent waits for the vfork child.
   const program = `
@@ -193,6 +199,15 @@ test('also returns a process that enters the freeze cgroup during a rollback', a
     ${process.execPath} -e '${script}' $service-freezer $service $first $second
     grep -h ^0:: /proc/{$first,$second}/cgroup; kill -KILL $first $second`);
   expect(stdout).toBe('true\n0::/slice/forking\n0::/slice/forking\n');
+});
+
+test('creates no capability record for a process whose cgroup cannot be read', async () => {
+  const script = `
+    const cgroups = new (require("${DIST}/platform/linux/cgroups").Cgroups)();
+    const [self] = require("${DIST}/platform/linux/proc/process-ref").identifyProcesses([process.pid]);
+    cgroups.pathOf = () => undefined;
+    console.log(String(cgroups.assignRecord("record", self)));`;
+  expect((await shell(`${process.execPath} -e '${script}'`)).stdout).toBe('false\n');
 });
 
 // The agent trusts the name of every cgroup that root owns as a capability record.

@@ -123,13 +123,13 @@ export async function runDump(
   const isGuest = root.kind === 'guest';
   const obstacle = whyNotDumped(tree, criu.owner);
   if (obstacle !== undefined) return obstacle;
-  if (isOriginal) frozen.releaseOrphans(tree);
+  frozen.releaseOrphans(tree);
   const dumping = requestDump(frozen, criu, tree, {
     pid: isGuest ? root.pid : root.outerPid,
     threadCount: waits.size,
     channels,
     externalKeys: [...foreignMountFiles.keys(), ...[...serviceSocketInodes].map((inode) => `unix[${inode}]`)],
-    mayHaveTcpSockets: hasInternetSockets || channels.some(({ kind }) => kind === 'sock'),
+    mayHaveTcpSockets: mayHaveTcpSockets(hasInternetSockets, channels),
     hasFileLocks: transferredLocks.length > 0 || processes.some((process) => process.keptFds.length > 0),
     parent:
       tree.precopyRounds > 0 && tree.precopyTracker === undefined ? String(tree.precopyRounds) : undefined,
@@ -174,6 +174,10 @@ export async function runDump(
   recordProcessFlags(tree, isGuest);
   rearmAllDueTimers(tree, isGuest);
   return rejection ?? imagesReason(tree, imageUser, waits.keys());
+}
+
+function mayHaveTcpSockets(hasInternetSockets: boolean, channels: FrozenTree['record']['channels']): boolean {
+  return hasInternetSockets || channels.some(({ kind }) => kind === 'sock');
 }
 
 function whyNotDumped(tree: FrozenTree, owner: Owner): Refusal | undefined {

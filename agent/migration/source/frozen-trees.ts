@@ -266,6 +266,7 @@ export class FrozenTrees {
    * @throws if an original cgroup refuses a process
    */
   releaseOrphans(tree: FrozenTree): void {
+    if (!tree.record.isOriginal) return; // a guest's orphans stay in the guest's cgroup
     const members = new Set(tree.record.processes.map(({ outerPid }) => outerPid));
     for (const { path, origin } of this.partitionsOf(tree)) {
       if (Cgroups.pidsIn(path).every((outerPid) => members.has(outerPid))) continue;

@@ -266,6 +266,8 @@ export class Cgroups {
    */
   assignRecord(name: string, process: StartedProcess): boolean {
     const pid = process.outerPid;
+    // Some kernels refuse to show a very long path, which only a delegated cgroup has.
+    if (this.pathOf(pid) === undefined) return !hasPid(process);
     const guest = /^guests\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
     const { parents, isDelegated } = this.recordParentsOf(pid);
     const entered = parents.find((parent) => createAndEnter(join(parent, name), process));
