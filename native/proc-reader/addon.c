@@ -235,8 +235,9 @@ static bool get_string(napi_env environment, napi_value value, char *text, size_
  * has `directory` in a /proc. Spaces separate the paths. For each path, the buffer receives a 32-bit length
  * or negative errno, followed by that many bytes.
  *
- * Returns false if this read waits for a lock, if an earlier read for the same process still does, or if no
- * reader could be started. Throws an error for invalid arguments.
+ * Returns the reader's CPU time in microseconds, at least 1. Returns false if this read waits for a lock, if
+ * an earlier read for the same process still does, or if no reader could be started. Throws an error for
+ * invalid arguments.
  */
 static napi_value exported_read(napi_env environment, void *call) {
     napi_value arguments[4], result = NULL;
@@ -256,8 +257,10 @@ static napi_value exported_read(napi_env environment, void *call) {
     pthread_mutex_lock(&lock);
     const bool is_answered = run_request(directory, &request);
     if (is_answered) memcpy(buffer, reply.result, reply.result_bytes);
+    const uint32_t cpu_us = reply.cpu_us > 0 ? reply.cpu_us : 1;
     pthread_mutex_unlock(&lock);
-    napi_get_boolean(environment, is_answered, &result);
+    if (is_answered) napi_create_double(environment, cpu_us, &result);
+    else napi_get_boolean(environment, false, &result);
     return result;
 }
 

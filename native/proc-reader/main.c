@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 enum { MAX_NAMES = 4096 }; /* of a directory */
@@ -73,6 +74,17 @@ static void read_entries(struct request *request, struct reply *reply) {
     reply->result_bytes = (uint32_t)(end - reply->result);
 }
 
+/* Returns the CPU time since the previous call. */
+static uint32_t take_cpu_us(void) {
+    static long long previous_us;
+    struct timespec used;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    const long long total_us = used.tv_sec * 1000000LL + used.tv_nsec / 1000,
+                    spent_us = total_us - previous_us;
+    previous_us = total_us;
+    return (uint32_t)spent_us;
+}
+
 static bool send_reply(const struct reply *reply) {
     const size_t size = offsetof(struct reply, result) + reply->result_bytes;
     for (size_t sent = 0; sent < size;) {
@@ -94,10 +106,12 @@ int main(void) {
     syscall(SYS_close_range, STDERR_FILENO, ~0U, 0);
     /* The addon sends SIGCONT. Only a signal with a handler ends the last close of a lingering socket. */
     sigaction(SIGCONT, &(struct sigaction){.sa_handler = ignore_signal, .sa_flags = SA_RESTART}, NULL);
+    take_cpu_us();
     while (read(STDIN_FILENO, &request, sizeof request) > (ssize_t)sizeof request.kind) {
         request.paths[sizeof request.paths - 1] = '\0';
         if (request.kind >= KIND_COUNT) return 1;
         read_entries(&request, &reply);
+        reply.cpu_us = take_cpu_us();
         if (!send_reply(&reply)) break;
     }
     return 0;

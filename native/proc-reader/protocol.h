@@ -32,5 +32,6 @@ static inline const char *relative_to_proc(const char *path) {
 /* A reply ends after `result_bytes` bytes of `result`. */
 struct reply {
     uint32_t result_bytes;
+    uint32_t cpu_us;               /* the reader's CPU time since the previous reply */
     char result[MAX_RESULT_BYTES]; /* for each path, a 32-bit length or negative errno, and then the bytes */
 };

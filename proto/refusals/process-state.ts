@@ -806,7 +806,7 @@ export const PROCESS_STATE_REFUSALS = {
     message: ({ pid }: { pid: number }) =>
       `krg cannot inspect this user's process ${pid}, because the process has stalled inside execve or close`,
     summary:
-      'A process of the same user is or was just blocked in execve or close, and may share resources with the tree.',
+      'A process of the same user is or was just blocked in execve or close, or too slow to inspect, and may share resources with the tree.',
     remedy: 'Check for a file system that does not respond, and retry 15 s after the process has continued.',
   },
   'file-system-timeout': {

@@ -23,7 +23,7 @@ function readStatusWith(read: AddonRead): string {
 
 const blockStatuses: AddonRead = (_directory, path, _kind, buffer) => {
   buffer.writeInt32LE(0);
-  return !path.endsWith('/status');
+  return path.endsWith('/status') ? false : 1;
 };
 
 test('does not read a status itself that has blocked its readers', () => {

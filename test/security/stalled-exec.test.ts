@@ -136,7 +136,7 @@ describe('a process that waits inside execve', () => {
   // A blocked last close outlasts its process. An ordinary directory stands in for that process's /proc/PID.
   test('does not make a later holder of the PID count as stalled', () => {
     const [read, directory, buffer] = [loadReadFunction(), join(scratch.path, '7'), Buffer.alloc(1 << 20)];
-    const isReadable = (): boolean => read(directory, '/proc/uptime', 0, buffer);
+    const isReadable = (): boolean => read(directory, '/proc/uptime', 0, buffer) !== false;
     mkdirSync(directory);
     expect([read(directory, `/proc/${pid}/auxv`, 0, buffer), isReadable()]).toEqual([false, false]);
     renameSync(directory, `${directory}.exited`);

@@ -6,7 +6,8 @@
 //
 // The addon in native/proc-reader/addon.c reports a read that would block, and this module repeats the read for a
 // limited time. After that time, the process counts as *stalled*. A stalled process must not look like an exited
-// one, so its stat is the last one read, and its links have a target that equals no real target.
+// one, so its stat is the last one read, and its links have a target that equals no real target. A process also counts
+// as stalled while its account's reads are too slow (read-budget.ts).
 //
 // Each thread tracks stalls separately. Rootless agents and commands do not load the addon, and simply wait.
 import { accessSync, lstatSync, opendirSync, readdirSync, readlinkSync } from 'node:fs';
@@ -23,6 +24,7 @@ import {
   substituteStatus,
 } from './long-statuses';
 import { privateProcPath, usePrivateProcfs } from './private-procfs';
+import { chargeableMs, ReadBudget } from './read-budget';
 import { attempt, BUFFER_BYTES, readLongProcFile, readProcFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
@@ -30,8 +32,8 @@ import { StallTracker } from './stall-tracker';
 const ENTRY_KINDS = ['file', 'link', 'directory', 'mode'] as const;
 type EntryKind = (typeof ENTRY_KINDS)[number];
 
-/** `read` in native/proc-reader/addon.c. */
-export type AddonRead = (directory: string, paths: string, kind: number, buffer: Buffer) => boolean;
+/** `read` in native/proc-reader/addon.c. Returns the reader's CPU time in µs, or false if the read is blocked. */
+export type AddonRead = (directory: string, paths: string, kind: number, buffer: Buffer) => number | false;
 
 const { ENFILE } = constants.errno;
 // As in native/proc-reader/protocol.h.
@@ -48,6 +50,7 @@ interface Addon {
   readonly read: AddonRead;
   readonly buffer: Buffer;
   readonly stalls: StallTracker;
+  readonly budget: ReadBudget;
   readonly onStall: (pid: number) => void;
 }
 
@@ -73,7 +76,7 @@ export function loadProcReader(nativeDirectory: string, onStall: (pid: number) =
   const read = module.exports as AddonRead & { readonly procfs?: number };
   if (read.procfs !== undefined) usePrivateProcfs(read.procfs);
   const isBlocked = (directory: string): boolean => !read(directory, '', 0, buffer);
-  addon = { read, buffer, stalls: new StallTracker(isBlocked), onStall };
+  addon = { read, buffer, stalls: new StallTracker(isBlocked), budget: new ReadBudget(), onStall };
   setEnvironmentData(DIRECTORY_KEY, nativeDirectory);
   return read.procfs !== undefined;
 }
@@ -277,7 +280,7 @@ function readEntries(
   kind: EntryKind,
 ): (string | undefined)[] | 'stalled' {
   const paths = names.map((name) => `${directory}/${name}`);
-  const result = readWithAddon(directory, paths.join(' '), kind);
+  const result = readWithAddon(directory, paths, kind);
   if (result === 'stalled') return (stalledReads++, result);
   const decode = (bytes: Buffer | undefined): string | undefined =>
     bytes && (kind === 'link' ? textOf(bytes) : bytes.toString('latin1'));
@@ -293,15 +296,59 @@ function readEntries(
 }
 
 // Returns the addon's buffer, or undefined if the addon is not loaded.
-function readWithAddon(directory: string, paths: string, kind: EntryKind): Buffer | 'stalled' | undefined {
+function readWithAddon(
+  directory: string,
+  paths: readonly string[],
+  kind: EntryKind,
+): Buffer | 'stalled' | undefined {
   if (addon === undefined) return undefined;
-  const { read, buffer } = addon;
-  const tryRead = (): boolean => read(directory, paths, ENTRY_KINDS.indexOf(kind), buffer);
-  return tryRead() || awaitExec(addon, directory, tryRead) ? buffer : 'stalled';
+  const { read, buffer, budget } = addon;
+  if (areWaitsLimited && paths.some(resolvesMounts) && isOverBudget(addon, directory)) return 'stalled';
+  let cpuUs: number | false = false;
+  const tryRead = (): boolean =>
+    (cpuUs = read(directory, paths.join(' '), ENTRY_KINDS.indexOf(kind), buffer)) !== false;
+  if (!tryRead() && !awaitExec(addon, directory, tryRead)) return 'stalled';
+  const spentMs = chargeableMs(Number(cpuUs) / 1000, paths.length);
+  if (spentMs === 0 || !paths.some(resolvesMounts)) return buffer;
+  const result = Buffer.from(buffer); // the next read overwrites the buffer
+  const uid = readRealUid(directory);
+  if (uid !== undefined) budget.charge(accountOf(uid), spentMs, performance.now());
+  return result;
+}
+
+function resolvesMounts(path: string): boolean {
+  return /\/(exe|cwd|root|fd\/\d+|mountinfo)$/.test(path);
+}
+
+// Also marks the process as stalled.
+function isOverBudget(state: Addon, directory: string): boolean {
+  const nowMs = performance.now();
+  const exhausted = state.budget.exhaustedAccounts(nowMs);
+  const uid = exhausted.length === 0 ? undefined : readRealUid(directory);
+  if (uid === undefined || !exhausted.includes(accountOf(uid))) return false;
+  markStalled(state, directory, uid, identifyDirectory(directory));
+  return true;
+}
+
+function readRealUid(directory: string): number | undefined {
+  const [, uid] = /^Uid:\t(\d+)/m.exec(attempt(() => readStatusFile(directory)) ?? '') ?? [];
+  return uid === undefined ? undefined : Number(uid);
+}
+
+function markStalled(
+  { stalls, onStall }: Addon,
+  directory: string,
+  uid: number,
+  identity: string | undefined,
+): void {
+  const atMs = performance.now();
+  if (stalls.findRecent(uid, atMs) === undefined) onStall(pidOf(directory));
+  stalls.markStalled(directory, { uid, identity, atMs });
 }
 
 // Calls `retry` until it returns true. Returns false if the process is stalled.
-function awaitExec({ stalls, onStall }: Addon, directory: string, retry: () => boolean): boolean {
+function awaitExec(state: Addon, directory: string, retry: () => boolean): boolean {
+  const { stalls } = state;
   const retryUntil = (deadlineMs: number): boolean => {
     while (performance.now() < deadlineMs) {
       Atomics.wait(SLEEP_CELL, 0, 0, RETRY_INTERVAL_MS);
@@ -311,15 +358,13 @@ function awaitExec({ stalls, onStall }: Addon, directory: string, retry: () => b
   };
   const identity = identifyDirectory(directory);
   stalls.forgetIfReplaced(directory, identity);
-  const [, realUid = 0] = /^Uid:\t(\d+)/m.exec(attempt(() => readStatusFile(directory)) ?? '') ?? [];
-  const [uid, startMs] = [Number(realUid), performance.now()];
+  const [uid, startMs] = [readRealUid(directory) ?? 0, performance.now()];
   const account = accountOf(uid);
   const isDone = retryUntil(startMs + stalls.allowedWaitMs(directory, account, startMs));
   const endMs = performance.now();
   stalls.charge(account, endMs - startMs, endMs);
   if (isDone) return true;
-  if (stalls.findRecent(uid, endMs) === undefined) onStall(pidOf(directory));
-  stalls.markStalled(directory, { uid, identity, atMs: endMs });
+  markStalled(state, directory, uid, identity);
   return !areWaitsLimited && retryUntil(Infinity);
 }
 
