@@ -7,6 +7,7 @@ import { X509Certificate } from 'node:crypto';
 import { connect } from 'node:http2';
 import { createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import type { Diagnosis__Output } from '../../../proto';
+import { FrameFilter } from '../../cluster/rpc/frame-filter';
 import { decodeMessage } from '../../cluster/rpc/gate';
 import { isConnectionFailure } from '../../../proto/connection-failure';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
@@ -90,7 +91,10 @@ function callDiagnose(socket: TLSSocket): Promise<PeerAnswer | CallFailure> {
     timer = setTimeout(() => resolve('no-answer'), CALL_TIMEOUT_MS);
     let brokenAs: CallFailure = 'rejected';
     const onBroken = (): void => resolve(brokenAs);
-    const session = connect('https://krg', { createConnection: () => socket, maxReservedRemoteStreams: 0 });
+    const session = connect('https://krg', {
+      createConnection: () => new FrameFilter(socket, 'server'),
+      maxReservedRemoteStreams: 0,
+    });
     session.on('error', onBroken).on('close', onBroken);
     session.once('remoteSettings', () => (brokenAs = 'no-answer'));
     const sentMs = Date.now();

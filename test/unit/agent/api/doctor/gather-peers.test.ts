@@ -1,6 +1,6 @@
 // Tests how `krgadm doctor` examines other nodes, over real connections to well-behaved and hostile servers.
 import { once } from 'node:events';
-import { createSecureServer } from 'node:http2';
+import { createSecureServer, type ServerHttp2Session } from 'node:http2';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import type { PeerFacts } from '../../../../../agent/api/doctor/facts';
 import { gatherPeers } from '../../../../../agent/api/doctor/gather-peers';
@@ -88,6 +88,16 @@ test('rejects or cleans a hostile answer', async () => {
   const users = [ALICE, { uid: 1001, name: 'x; rm -r /' }, { uid: 1002, name: '-o' }];
   const port = await serveReply(tls, { version: '1.0', returnFailure: 'toString', users });
   expect((await examine(port))?.answer).toMatchObject({ returnFailure: 'other', users: [ALICE] });
+});
+
+test('parses no reply after a frame that gRPC does not use', async () => {
+  const { cert, key } = await tlsOf(1);
+  const reply = packageDefinition['krg.Peer']?.['Diagnose']?.responseSerialize({ version: '1.0' }) as Buffer;
+  const server = createSecureServer({ cert, key }, ({ stream }, response) => {
+    (stream.session as ServerHttp2Session).altsvc('h2=":443"', 'https://krg');
+    response.end(Buffer.concat([Buffer.alloc(5), reply]));
+  });
+  expect((await examine(await listen(server)))?.answer).toBeUndefined();
 });
 
 describe.each<[string, MemberKind, object[]]>([
