@@ -3,15 +3,9 @@
 // limits, long lists of groups, too many pipes and a pending SIGTRAP.
 import { constants } from 'node:os';
 import { refusal, type Refusal } from '../../../proto/errors';
-import {
-  attempt,
-  listTasks,
-  PF_EXITING,
-  readStackStart,
-  readStat,
-  readStatusText,
-} from '../../platform/linux/proc/proc';
+import { attempt, readStackStart, readStatusText } from '../../platform/linux/proc/proc';
 import { readProcFile } from '../../platform/linux/proc/read-text';
+import { searchLiveThread } from '../../platform/linux/proc/threads';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import { directionOf, isPipe } from './plan-descriptors';
@@ -158,9 +152,6 @@ export function liveThreadOf({ stat, outerPid }: NodeProcess): number {
 }
 
 function findOtherLiveThread(outerPid: number): number | undefined {
-  return listTasks(outerPid).find((tid) => tid !== outerPid && isLiveThread(tid));
-}
-
-function isLiveThread(tid: number): boolean {
-  return ((readStat(tid)?.flags ?? PF_EXITING) & PF_EXITING) === 0;
+  const { tid } = searchLiveThread(outerPid);
+  return tid === outerPid ? undefined : tid;
 }

@@ -19,8 +19,9 @@ import { enclosingGuestOf, isNestedRoot, guestRootedAt } from '../trees/nested-t
 import { checkCgroups, checkForLandlock } from './hidden-confinement';
 import { findPrivateResources } from './private-resources';
 import { readPosixLocks } from '../../platform/linux/proc/lock-table';
-import { hasSocket, listTasks, readFdLinks, readStat } from '../../platform/linux/proc/proc';
+import { hasSocket, listTasks, readFdLinks } from '../../platform/linux/proc/proc';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
+import { readThreadStat } from '../../platform/linux/proc/threads';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { confirmSleeps, recordInterruptedWaits } from './thread-waits';
@@ -383,7 +384,7 @@ async function findVforkParent(processes: readonly NodeProcess[]): Promise<NodeP
     const { outerPid, stat } = process;
     for (const tid of stat.threads > 1 && parents.has(outerPid) ? listTasks(outerPid) : [outerPid]) {
       await timeSlice.yieldIfExpired();
-      if (/[DR]/.test(await readSettledState(tid))) return process;
+      if (/[DR]/.test(await readSettledState(outerPid, tid))) return process;
     }
   }
   return undefined;
@@ -391,11 +392,11 @@ async function findVforkParent(processes: readonly NodeProcess[]): Promise<NodeP
 
 // Reads a frozen thread's state, and waits briefly while the state is R. The kernel counts a thread as frozen
 // just before the thread leaves its CPU, which can take milliseconds on a busy machine.
-async function readSettledState(tid: number): Promise<string> {
-  let state = readStat(tid)?.state ?? '';
+async function readSettledState(pid: number, tid: number): Promise<string> {
+  let state = readThreadStat(pid, tid)?.state ?? '';
   for (let polls = 1; state === 'R' && polls < MAX_STATE_POLLS; polls++) {
     await pause(POLL_DELAY_MS);
-    state = readStat(tid)?.state ?? '';
+    state = readThreadStat(pid, tid)?.state ?? '';
   }
   return state;
 }

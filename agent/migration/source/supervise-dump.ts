@@ -7,8 +7,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
 import type { CriuWorker } from '../../platform/criu/worker';
 import { Cgroups } from '../../platform/linux/cgroups';
-import { listTasks, readStat } from '../../platform/linux/proc/proc';
+import { listTasks } from '../../platform/linux/proc/proc';
 import { isDying } from '../../platform/linux/proc/process-ref';
+import { readThreadStat } from '../../platform/linux/proc/threads';
 import type { FrozenProcess, FrozenTree } from './frozen-trees';
 
 type Dependencies = Pick<AgentContext, 'guests' | 'remoteTrees'>;
@@ -89,5 +90,5 @@ async function awaitCrash(processes: readonly FrozenProcess[]): Promise<boolean>
 }
 
 function isAsleep({ outerPid }: FrozenProcess): boolean {
-  return listTasks(outerPid).every((tid) => /[ST]/.test(readStat(tid)?.state ?? 'S'));
+  return listTasks(outerPid).every((tid) => /[ST]/.test(readThreadStat(outerPid, tid)?.state ?? 'S'));
 }

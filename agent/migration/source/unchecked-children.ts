@@ -9,7 +9,8 @@ import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { unlessStalled } from '../../platform/linux/proc/exec-locked-entries';
-import { listTasks, PF_EXITING, readStat, type ProcStat } from '../../platform/linux/proc/proc';
+import { readStat, type ProcStat } from '../../platform/linux/proc/proc';
+import { searchLiveThread } from '../../platform/linux/proc/threads';
 
 type Lineage = Pick<ProcStat, 'ppid' | 'startTicks'>;
 
@@ -25,7 +26,7 @@ export function uncheckedChildReason(
   const checkedPids = new Set(checked.map(({ outerPid }) => outerPid));
   const others = Cgroups.pidsInSubtree(freezeCgroup).filter((member) => !checkedPids.has(member));
   const found = unlessStalled(() => ({
-    hidden: findDescendant(others.filter(hasLiveThread), checkedPids, readStat),
+    hidden: findDescendant(others.filter(mayHaveLiveThread), checkedPids, readStat),
   }));
   // The agent may have no stat of a stalled process, which would then pass for an exited one.
   if (found === undefined) return refusal('unchecked-child', { pid, comm: '?' });
@@ -63,6 +64,7 @@ export function findDescendant(
 }
 
 // The main thread alone does not decide, because other threads can outlive the main thread.
-function hasLiveThread(outerPid: number): boolean {
-  return listTasks(outerPid).some((tid) => ((readStat(tid)?.flags ?? PF_EXITING) & PF_EXITING) === 0);
+function mayHaveLiveThread(outerPid: number): boolean {
+  const { tid, isComplete } = searchLiveThread(outerPid);
+  return tid !== undefined || !isComplete;
 }

@@ -2,7 +2,8 @@
 // job keeps its checkpoints and restarts. See docs/design/fault-tolerance.md.
 import { constants } from 'node:os';
 import { readOomKills } from '../../platform/linux/proc/machine';
-import { listTasks, PF_EXITING, readStat, readStatus } from '../../platform/linux/proc/proc';
+import { readStatus } from '../../platform/linux/proc/proc';
+import { searchLiveThread } from '../../platform/linux/proc/threads';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 
 const { SIGKILL } = constants.signals;
@@ -36,11 +37,10 @@ export function describeKill(
  */
 export function watchRunning(listMembers: () => readonly number[], pid: number): () => boolean {
   const isProcess = (member: number): boolean => readStatus(member)?.nsPids[1] === pid;
-  const isRunning = (tid: number): boolean => ((readStat(tid)?.flags ?? PF_EXITING) & PF_EXITING) === 0;
   let outerPid: number | undefined;
   return () => {
     outerPid ??= listMembers().find(isProcess);
     if (outerPid === undefined) return false;
-    return isProcess(outerPid) && (isRunning(outerPid) || listTasks(outerPid).some(isRunning));
+    return isProcess(outerPid) && searchLiveThread(outerPid).tid !== undefined;
   };
 }
