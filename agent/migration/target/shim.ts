@@ -309,7 +309,8 @@ export function startPayload(
       ? [...terminalSizes(directory)].map(([index, size]) => ({ index, size }))
       : [];
   const sockets = inherited.filter((channel) => channel.kind === 'sock');
-  const settings = sockets.length === 0 ? undefined : socketSettings(directory);
+  const keys = sockets.map(({ key }) => key);
+  const settings = keys.length === 0 ? undefined : socketSettings(directory, keys);
   return encodeControl('ShimStart', {
     root: pid,
     pids: description.processes.map((process) => process.pid),

@@ -9,7 +9,7 @@ import {
   changeEntries,
   changeField,
   changeImage,
-  entriesOf,
+  eachEntry,
   numberIn,
   withFields,
   readImage,
@@ -99,22 +99,26 @@ export function withoutServices(image: Buffer, inodes: ReadonlySet<number>): Buf
 }
 
 /**
- * Returns the file flags and socket options of each Unix socket, indexed by CRIU's key `unix[INODE]`.
+ * Returns the file flags and socket options of the Unix sockets with the given keys, such as `unix[INODE]`. Skips
+ * all others, because the result for a socket takes a hundred times the memory of a forged entry.
  */
-export function socketSettings(directory: string): Map<string, SocketSettings> {
+export function socketSettings(directory: string, keys: readonly string[]): Map<string, SocketSettings> {
   const file = join(directory, 'files.img');
-  return existsSync(file) ? settingsOfSockets(readImage(file)) : new Map<string, SocketSettings>();
+  return existsSync(file) ? settingsOfSockets(readImage(file), keys) : new Map<string, SocketSettings>();
 }
 
 /** Extracts the result of `socketSettings` from the contents of files.img. */
-export function settingsOfSockets(image: Buffer): Map<string, SocketSettings> {
+export function settingsOfSockets(image: Buffer, keys: readonly string[]): Map<string, SocketSettings> {
+  const missing = new Set(keys);
   const settings = new Map<string, SocketSettings>();
-  for (const { message } of entriesOf(image)) {
+  for (const { message } of eachEntry(image)) {
     const socket = bytesIn(message, UNIX_SOCKET);
     if (socket === undefined) continue;
+    const key = `unix[${numberIn(socket, INODE) ?? 0}]`;
+    if (!missing.delete(key)) continue;
     const flags = numberIn(socket, FLAGS) ?? 0;
     const options = optionsOf(bytesIn(socket, OPTIONS) ?? Buffer.alloc(0));
-    settings.set(`unix[${numberIn(socket, INODE) ?? 0}]`, { flags, options });
+    settings.set(key, { flags, options });
   }
   return settings;
 }

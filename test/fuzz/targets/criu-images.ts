@@ -94,8 +94,9 @@ function readSignals(core: Buffer): unknown {
 }
 
 const OPERATIONS: readonly ((image: Buffer) => unknown)[] = [
-  ...[appendedEnds, sizesOfTerminals, settingsOfSockets, ghostsIn, dumpedBytesOf, withEagerPages, inheritLog],
+  ...[appendedEnds, sizesOfTerminals, ghostsIn, dumpedBytesOf, withEagerPages, inheritLog],
   ...[withoutAcceptedNames, withRelativeTimers, withFullBoundingSet, withoutSeccompFilter, patchRegisters],
+  (image) => settingsOfSockets(image, ['unix[0]', 'unix[1]']),
   (image) => withoutForeignSessions(image, ONE),
   (image) => withNamedFiles(image, new Map([['file[1]', '/named']])),
   (image) => withoutSizes(image, false),

@@ -46,7 +46,9 @@ test('extracts flags, timeouts, and half of each buffer size that the program ha
   ]);
   const option = (name: number, hex: string): object => ({ name, value: Buffer.from(hex, 'hex') });
   const zeroTimeval = '0'.repeat(32);
-  expect([...settingsOfSockets(image(other, message([[16, socket]])))]).toEqual([
+  // A forged image can have a hundred thousand such sockets, whose settings would fill the heap.
+  const unwanted = message([[16, message([[2, 4712]])]]);
+  expect([...settingsOfSockets(image(other, unwanted, message([[16, socket]])), ['unix[4711]'])]).toEqual([
     [
       'unix[4711]',
       {
