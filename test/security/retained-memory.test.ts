@@ -15,6 +15,7 @@ import {
   type ServerInterceptor,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
+import { replyOf } from '../../agent/api/processes/signals';
 import { LocalService } from '../../agent/api/services/local-service';
 import { MAX_RUNNING_HANDLERS } from '../../agent/api/services/running-handlers';
 import { ClusterWatch } from '../../agent/api/watch/cluster-watch';
@@ -206,6 +207,38 @@ describe('decoded requests', () => {
       return Number((headers as Record<string, string>)['grpc-status'] ?? 0);
     });
     expect((await Promise.all(statuses)).filter((code) => code === 8)).toHaveLength(6);
+  });
+});
+
+describe('the replies to a local user', () => {
+  test('count until the user has read them', async () => {
+    const reply = { results: new Array(80).fill({ message: LONG_TEXT }) }; // 10 MiB
+    const handlers = { Control: unary(() => reply) };
+    const local = new LocalService(() => [{ service: packageDefinition['krg.Local'] ?? {}, handlers }]);
+    cleanups.push(() => local.close());
+    const caller = uncheckedCaller({ uid: 1236, gid: 1236, pid: 0 });
+    const session = openSession(await listen((socket) => local.serve(socket, caller)));
+    const startCall = async (): Promise<{ stream: ClientHttp2Stream; code: number }> => {
+      const stream = openCall(session, '/krg.Local/Control', EMPTY).end();
+      let code = 0;
+      const onHeaders = (headers: Record<string, unknown>): void =>
+        void (code = Number(headers['grpc-status'] ?? 0));
+      await once(stream.on('response', onHeaders).on('trailers', onHeaders), 'readable');
+      return { stream, code };
+    };
+    const calls = await Promise.all(times(8, startCall));
+    expect(calls.map(({ code }) => code).filter(Boolean)).toEqual(times(2, () => status.RESOURCE_EXHAUSTED));
+    await Promise.all(
+      calls.filter(({ code }) => code === 0).map(({ stream }) => once(stream.resume(), 'close')),
+    );
+    expect((await startCall()).code).toBe(status.OK);
+  });
+
+  test('repeat a long error for only some of the targets', () => {
+    const results =
+      replyOf([...new Array<object>(1000).fill({ message: LONG_TEXT }), { errno: 0 }]).results ?? [];
+    expect(results.filter(({ message }) => message === LONG_TEXT)).toHaveLength(8);
+    expect(results.slice(-2)).toEqual([{ message: 'failed; see the earlier errors' }, { errno: 0 }]);
   });
 });
 

@@ -113,7 +113,7 @@ export class Signals {
       for (const [target, result] of searchResults) results.set(target, result);
       missing = [...searchResults.keys()].filter(isMissing);
     }
-    return { results: routes.map((route) => route.failure ?? resultOf(results, route.target)) };
+    return replyOf(routes.map((route) => route.failure ?? resultOf(results, route.target)));
   }
 
   private async findRoutes(targets: readonly ControlTarget__Output[]): Promise<Route[]> {
@@ -230,7 +230,7 @@ export class Signals {
     }
     // Propagate the new priorities from the deputies to the migrated processes before reporting success.
     if (action === 'renice') await this.priorities.poll();
-    return { results: targets.map((target) => resultOf(results, target)) };
+    return replyOf(targets.map((target) => resultOf(results, target)));
   }
 
   // A process that a guest has forked has no deputy, so its signal bypasses the relay and the relay's barrier.
@@ -410,4 +410,20 @@ function mergeResults(left: ControlResult, right: ControlResult): ControlResult 
     (result.errno ?? 0) === 0 && (result.message ?? '') === '';
   if (isSuccess(left) || isSuccess(right)) return isSuccess(left) ? left : right;
   return left.errno === ESRCH ? right : left;
+}
+
+// One long error can apply to each of 65,536 targets.
+const MAX_TOTAL_MESSAGE_LENGTH = 1 << 20;
+const OMITTED_MESSAGE: ControlResult = { message: 'failed; see the earlier errors' };
+
+/** Builds a reply. Shortens the messages of the remaining targets once the messages add up to 1 MiB. */
+export function replyOf(results: readonly ControlResult[]): ControlReply {
+  let totalLength = 0;
+  return {
+    results: results.map((result) => {
+      const length = result.message?.length ?? 0;
+      totalLength += length;
+      return length > 0 && totalLength > MAX_TOTAL_MESSAGE_LENGTH ? OMITTED_MESSAGE : result;
+    }),
+  };
 }

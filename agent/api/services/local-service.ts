@@ -38,7 +38,7 @@ import type { ProcessRequests } from '../processes/process-requests';
 import type { Restarts } from '../../checkpoint/restarts';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
 import { limitRunningHandlers } from './running-handlers';
-import { limitLocalRequests } from '../../cluster/rpc/heap-shares';
+import { limitLocalCalls } from '../../cluster/rpc/heap-shares';
 import { limitOpenCalls } from '../../cluster/rpc/open-calls';
 import type { ClusterWatch } from '../watch/cluster-watch';
 import { limitExpensiveCalls } from './expensive-calls';
@@ -249,7 +249,7 @@ export class LocalService {
     uid?: number,
   ): void {
     const interceptors = [
-      limitLocalRequests(uid ?? 0),
+      limitLocalCalls(uid ?? 0),
       limitOpenCalls(() => uid),
       ...SERVER_OPTIONS.interceptors,
     ];

@@ -28,6 +28,17 @@ export function estimateHeapBytes(value: unknown): number {
   return parts.reduce<number>((sum, part) => sum + estimateHeapBytes(part), OBJECT_BYTES);
 }
 
+const FIELD_WIRE_BYTES = 4; // a tag, and a length or a small number
+
+// Estimates the size of a message's encoding, in which a shared string is repeated.
+function estimateWireBytes(value: unknown): number {
+  if (typeof value === 'string') return FIELD_WIRE_BYTES + value.length;
+  if (typeof value !== 'object' || value === null) return FIELD_WIRE_BYTES;
+  if (ArrayBuffer.isView(value)) return FIELD_WIRE_BYTES + value.byteLength;
+  const parts: readonly unknown[] = Array.isArray(value) ? value : Object.values(value);
+  return parts.reduce<number>((sum, part) => sum + estimateWireBytes(part), FIELD_WIRE_BYTES);
+}
+
 export interface HeapLimits {
   /** The limit for all callers of the pool together. */
   readonly totalBytes: number;
@@ -76,31 +87,49 @@ export const LOCAL_USER_LIMITS: HeapLimits = {
   guaranteedBytes: 256 << 10,
 };
 const LOCAL_USERS = new HeapPool(LOCAL_USER_LIMITS);
+// A serialized reply lies outside the heap, and stays until the user has read it.
+const LOCAL_REPLIES = new HeapPool({
+  totalBytes: 256 << 20,
+  perCallerBytes: 64 << 20,
+  guaranteedBytes: 1 << 20,
+});
 
 /**
- * Creates the interceptor that charges a local user for the largest request of each call, until the call's stream
- * has closed. Must be the server's first interceptor. call-account.ts charges the callers on other machines.
+ * Creates the interceptor that charges a local user for the largest request of each call, and for a unary call's reply,
+ * until the call's stream has closed. A streaming handler limits its own queue. Must be the server's first interceptor.
+ * call-account.ts charges the callers on other machines.
  *
  * @param uid 0 (root) is exempt
  */
-export function limitLocalRequests(uid: number): ServerInterceptor {
-  return (_method, call) => {
+export function limitLocalCalls(uid: number): ServerInterceptor {
+  return ({ responseStream }, call) => {
     if (uid === 0) return new ServerInterceptingCall(call);
     const stream = http2StreamOf(call);
-    let heldBytes = 0;
-    stream.once('close', () => LOCAL_USERS.release(String(uid), heldBytes));
+    let [heldBytes, replyBytes] = [0, 0];
+    stream.once('close', () => {
+      LOCAL_USERS.release(String(uid), heldBytes);
+      LOCAL_REPLIES.release(String(uid), replyBytes);
+    });
+    const refuse = (): void =>
+      call.sendStatus({
+        code: status.RESOURCE_EXHAUSTED,
+        details: `the open calls of user ${uid} occupy too much of the agent's memory; try again later`,
+      });
     const listener = new ServerListenerBuilder().withOnReceiveMessage((message: unknown, pass) => {
       const bytes = estimateHeapBytes(message);
       if (stream.destroyed || bytes <= Math.max(heldBytes, SMALL_REQUEST_BYTES)) return pass(message);
-      if (!LOCAL_USERS.tryTake(String(uid), bytes - heldBytes))
-        return call.sendStatus({
-          code: status.RESOURCE_EXHAUSTED,
-          details: `the open calls of user ${uid} occupy too much of the agent's memory; try again later`,
-        });
+      if (!LOCAL_USERS.tryTake(String(uid), bytes - heldBytes)) return refuse();
       heldBytes = bytes;
       pass(message);
     });
     const responder = new ResponderBuilder().withStart((next) => next(listener.build()));
+    if (!responseStream)
+      responder.withSendMessage((reply: unknown, send) => {
+        const bytes = stream.destroyed ? 0 : estimateWireBytes(reply);
+        if (!LOCAL_REPLIES.tryTake(String(uid), bytes)) return refuse();
+        replyBytes = bytes;
+        send(reply);
+      });
     return new ServerInterceptingCall(call, responder.build());
   };
 }
