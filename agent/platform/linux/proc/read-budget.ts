@@ -6,15 +6,13 @@ import type { Account } from '../subordinate-ranges';
 // A usual read takes about 20 µs, and a usual link in a batch 3 µs. Only the time above these allowances is charged.
 const FREE_MS_PER_REQUEST = 0.5;
 const FREE_MS_PER_ENTRY = 0.03;
-// Each account has a token bucket. One request cannot empty the bucket, because a single delay need not be the
-// account's fault.
+// Each account has a token bucket, which one slow request can overdraw.
 const BURST_MS = 500;
-const MAX_CHARGE_MS = BURST_MS / 4;
 const REFILL_SHARE = 0.05;
 
 /** Returns the part of a request's CPU time that counts against the account, which is usually 0. */
 export function chargeableMs(cpuMs: number, entryCount: number): number {
-  return Math.min(MAX_CHARGE_MS, Math.max(0, cpuMs - FREE_MS_PER_REQUEST - entryCount * FREE_MS_PER_ENTRY));
+  return Math.max(0, cpuMs - FREE_MS_PER_REQUEST - entryCount * FREE_MS_PER_ENTRY);
 }
 
 /** All times are monotonic milliseconds. */
