@@ -53,8 +53,6 @@ const SERVER_OPTIONS = {
   'grpc.max_concurrent_streams': 100,
   'grpc.enable_channelz': 0,
 };
-// Time for a rejected client to make a call and receive the reason. The tools call immediately.
-const REFUSED_CONNECTION_TIMEOUT_MS = 2_000;
 
 /** The components that implement the calls. */
 export interface LocalServiceDeps {
@@ -231,15 +229,11 @@ export class LocalService {
     );
   }
 
-  /**
-   * Fails every call on the connection with RESOURCE_EXHAUSTED and `message`, and closes the connection
-   * shortly afterwards.
-   */
+  /** Fails every call on the connection with RESOURCE_EXHAUSTED and `message`. */
   refuse(socket: Socket, message: string): void {
     const { service } = definition.krg.Local;
     const handlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: message });
     this.startServer(socket, [{ service, handlers }], 'rejected connection');
-    setTimeout(() => socket.destroy(), REFUSED_CONNECTION_TIMEOUT_MS).unref();
   }
 
   private startServer(

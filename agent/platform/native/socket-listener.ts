@@ -16,12 +16,15 @@ import { unlessOutOfDescriptors } from '../linux/proc/read-text';
 
 const READY_TIMEOUT_MS = 10_000;
 
+// Time for a rejected client to receive the reason. The tools send their requests immediately.
+const REJECTED_CONNECTION_TIMEOUT_MS = 2_000;
+
 /** The handler for the connections to one socket. */
 export interface SocketService {
   serve(socket: Socket, caller: LocalCaller): void;
   /**
-   * Rejects a connection that exceeds the user's limit: sends `message` in the service's protocol, and closes
-   * the socket.
+   * Rejects a connection that exceeds the user's limit: sends `message` in the service's protocol. The listener
+   * closes the socket shortly afterwards.
    */
   refuse(socket: Socket, message: string): void;
 }
@@ -102,8 +105,10 @@ export class SocketListener {
     // A socket error means that the client has gone away.
     socket.on('error', () => socket.destroy()).once('close', () => this.connections.release(user));
     if (service === undefined || admission === 'drop') socket.destroy();
-    else if (admission === 'reject') service.refuse(socket, ConnectionCounter.limitMessage(user));
-    else service.serve(socket, caller);
+    else if (admission === 'reject') {
+      service.refuse(socket, ConnectionCounter.limitMessage(user));
+      setTimeout(() => socket.destroy(), REJECTED_CONNECTION_TIMEOUT_MS).unref();
+    } else service.serve(socket, caller);
   }
 
   /** Stops accepting connections. */
