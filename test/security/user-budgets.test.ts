@@ -2,10 +2,11 @@
 // deputies, task runners and removed cgroups. The tests call the modules directly, and need no lab.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync } from 'node:fs';
+import { chownSync, existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { MAX_RUNNING_REQUESTS } from '../../agent/api/procfs/request-slots';
 import { ViewServer } from '../../agent/api/procfs/server';
 import { budgetOfUser, type PeerBudget } from '../../agent/cluster/rpc/peer-budget';
 import { HostedTask } from '../../agent/migration/tasks/hosted-task';
@@ -71,6 +72,30 @@ describe('view.sock', () => {
     refill();
     await until(() => delayed.length > 0);
   });
+
+  test("works on only a few of a user's requests, and drops the waiting ones whose clients have gone", async () => {
+    const finishers: (() => void)[] = [];
+    const slowSnapshot = (): Promise<Buffer> =>
+      new Promise((resolve) => finishers.push(() => resolve(Buffer.alloc(0))));
+    const server = new ViewServer({ snapshot: slowSnapshot } as never, {} as never);
+    const send = async (uid: number, replies?: Buffer[]): Promise<Duplex> => {
+      const socket = fakeSocket(replies).on('error', () => undefined);
+      server.serve(socket as never, uncheckedCaller({ uid, gid: uid, pid: 0 }));
+      socket.push(encodeFrame(FRAME.view, encodeControl('ViewRequest', { kinds: ['stat'] })));
+      await nextTurn();
+      return socket;
+    };
+    for (let count = 0; count < 50; count++) (await send(51_206)).destroy();
+    const replies: Buffer[] = [];
+    await send(51_206, replies);
+    await send(51_207);
+    expect(finishers).toHaveLength(MAX_RUNNING_REQUESTS + 1);
+    for (const finish of finishers.splice(0)) finish();
+    await until(() => finishers.length > 0);
+    expect(finishers).toHaveLength(1);
+    finishers[0]?.();
+    await until(() => replies.length > 0);
+  });
 });
 
 test("stops reading a deputy's frames while the user's budget is overdrawn", async () => {
@@ -116,6 +141,17 @@ test("stops reading a task's output while the user's budget is overdrawn", async
   } finally {
     task.close();
   }
+});
+
+test("forgets a capability record that a user has replaced with a cgroup of the user's", () => {
+  const cgroups = Object.assign(new Cgroups(), { mount: scratch.path }) as unknown as Cgroups;
+  const record = cgroups.createRecordCgroup('record', scratch.path);
+  cgroups['reservedUntilMs'].clear();
+  mkdirSync(join(record, 'child'));
+  chownSync(record, 51_208, 51_208);
+  expect(cgroups.recordPaths()).toEqual([record]);
+  cgroups.removeRecordIfEmpty(record);
+  expect(cgroups.recordPaths()).toEqual([]);
 });
 
 test('recreates only the outer levels of a removed cgroup', () => {

@@ -20,11 +20,14 @@ import { encodeFrame, FRAME, FrameReader, HEADER_BYTES, type Frame } from '../..
 import type { LocalCaller } from '../../platform/native/peer-credentials';
 import { isPrivateKind } from './access';
 import type { ClusterView } from './cluster-view';
+import { RequestSlots } from './request-slots';
 
 const MAX_REQUEST_BYTES = 1024;
 const { EACCES } = constants.errno;
 
 export class ViewServer {
+  private readonly slots = new RequestSlots();
+
   constructor(
     private readonly cluster: ClusterView,
     private readonly callers: Pick<CallerCheck, 'mayRead'>,
@@ -50,7 +53,11 @@ export class ViewServer {
       unansweredBytes += chunk.length;
       if (unansweredBytes > MAX_REQUEST_BYTES) throw new Error('the request is too large');
       for (const request of reader.push(chunk)) {
-        await send(socket, await withinBudget(caller, () => this.answer(request, caller)));
+        const work = (): Promise<Frame> => withinBudget(caller, () => this.answer(request, caller));
+        await send(
+          socket,
+          await (caller.limitsUid === 0 ? work() : this.slots.run(caller.limitsUid, socket, work)),
+        );
         unansweredBytes -= HEADER_BYTES + request.payload.length;
       }
     }

@@ -501,6 +501,8 @@ export class Cgroups {
   /** Removes a capability record cgroup if it contains no process, and awaits none. */
   removeRecordIfEmpty(path: string): void {
     if (this.awaitsProgram(path)) return;
+    // A user can replace a record with a cgroup that the agent can never remove.
+    if (isOwnedByUser(path)) return void this.externalRecordPaths.delete(path);
     if (Cgroups.pidsIn(path).length === 0 && (Cgroups.remove(path) || !existsSync(cgroupFile(path))))
       this.externalRecordPaths.delete(path);
   }
