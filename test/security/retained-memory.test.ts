@@ -17,7 +17,11 @@ import {
 } from '@grpc/grpc-js';
 import { replyOf } from '../../agent/api/processes/signals';
 import { LocalService } from '../../agent/api/services/local-service';
-import { MAX_RUNNING_HANDLERS } from '../../agent/api/services/running-handlers';
+import {
+  limitRunningHandlers,
+  MAX_CANCELED_POLLS,
+  MAX_RUNNING_HANDLERS,
+} from '../../agent/api/services/running-handlers';
 import { ClusterWatch } from '../../agent/api/watch/cluster-watch';
 import { streamSender, type WatchStream } from '../../agent/api/watch/subscribers';
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
@@ -285,6 +289,24 @@ describe('a canceled call', () => {
     expect([await abandonCall(attacker), await abandonCall(await connectAs(1235))]).toEqual([false, true]);
     responders[0]?.();
     expect(await abandonCall(attacker)).toBe(true);
+  });
+
+  test("counts against a local user's further waits until the wait's handler responds", () => {
+    const responders: (() => void)[] = [];
+    const AwaitExit = (_call: unknown, respond: (error: null) => void): unknown =>
+      responders.push(() => respond(null));
+    const binding = { service: packageDefinition['krg.Local'] ?? {}, handlers: { AwaitExit } };
+    const { handlers } = limitRunningHandlers(binding, 1237);
+    const startWait = (): EventEmitter => {
+      const call = Object.assign(new EventEmitter(), { request: {} });
+      handlers['AwaitExit']?.(call as never, () => undefined);
+      return call;
+    };
+    times(MAX_CANCELED_POLLS + 10, () => startWait().emit('cancelled'));
+    expect(responders).toHaveLength(MAX_CANCELED_POLLS);
+    responders.pop()?.();
+    times(10, startWait);
+    expect(responders).toHaveLength(MAX_CANCELED_POLLS + 9);
   });
 
   test("leaves the queue of its sender's overdrawn budget", async () => {
