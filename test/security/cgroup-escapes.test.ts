@@ -184,6 +184,18 @@ time.sleep(600)`;
   });
 });
 
+test('starts a deputy inside the delegated cgroup if its original cgroup cannot be recreated', async () => {
+  const { stdout } = await shell(`${enterService('removed')}; mkdir $service/inner
+    ${AS_USER} sleep 600 </dev/null >/dev/null 2>&1 & pid=$!
+    until [ "$(cat /proc/$pid/comm)" = sleep ]; do sleep 0.01; done
+    echo $pid >$service/inner/cgroup.procs; echo 0 >$service/cgroup.max.descendants
+    migrate $pid n2 >&2 & migration=$!
+    while kill -0 $migration && ! rmdir $service/inner; do :; done 2>/dev/null
+    wait $migration; sed -n 's/^0:://p' /proc/$pid/cgroup; kill -KILL $pid`);
+  // On a busy machine, the loop can miss the time for which the cgroup is empty.
+  expect(stdout).toMatch(/^\/slice\/removed(\/inner)?\n$/);
+});
+
 test('also returns a process that enters the freeze cgroup during a rollback', async () => {
   // On a node with one CPU, no real fork falls between the agent's listing and its moves.
   const script = `

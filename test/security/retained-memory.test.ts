@@ -540,6 +540,22 @@ describe('the quota of tasks', () => {
     ]);
   });
 
+  test('is not evaded by canceling a launch whose runner never gets ready', async () => {
+    const close = jest.fn();
+    const accept = jest.fn(() => ({ receive: () => undefined, close }));
+    const peers = { self: { id: 1 }, members: [], name: () => 'n1' };
+    const launch = { start: {}, bundle: EMPTY, send: () => true, freeBytes: () => 1 };
+    const task = new HomeTask({ peers, localHost: { accept } } as never, launch as never);
+    const starting = task.start(1);
+    task.close();
+    expect(close).toHaveBeenCalled();
+    expect([await starting, await task.start(1)].map((refusal) => refusal?.code)).toEqual([
+      'task-start-aborted',
+      'task-exited',
+    ]);
+    expect(accept).toHaveBeenCalledTimes(1);
+  });
+
   test('is not evaded by padding around the data of a chunk', () => {
     const receive = jest.fn<void, [TaskMessage]>();
     const data = Buffer.alloc(2 << 20).subarray(0, 1);

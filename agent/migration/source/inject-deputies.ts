@@ -185,7 +185,7 @@ async function runInjector(
   const [program = '', ...rest] = failpoints.command('krg-inject', join(nativeDirectory, 'krg-inject'));
   try {
     for (const path of transitCgroups) Cgroups.ensure(path);
-    const paths = [...transitCgroups, cgroups.restoreOrigin(origin)];
+    const paths = cgroupsToEnter(cgroups, transitCgroups, origin);
     const args = argumentsFor(agent, tree, process, paths, needsMemoryHolder);
     const { stdout } = await execFile(program, [...rest, ...args], {
       timeout: INJECT_TIMEOUT_MS,
@@ -210,6 +210,13 @@ async function runInjector(
       Cgroups.remove(path);
     }
   }
+}
+
+// The owner of a delegated cgroup can keep the origin from being recreated. The deputy then leaves the temporary
+// cgroup through `returnToOrigin`, which has fallbacks.
+function cgroupsToEnter(cgroups: Cgroups, transitCgroups: readonly string[], origin: string): string[] {
+  const restore = (): string[] => [cgroups.restoreOrigin(origin)];
+  return transitCgroups.length > 0 ? [...transitCgroups, ...(attempt(restore) ?? [])] : restore();
 }
 
 function argumentsFor(

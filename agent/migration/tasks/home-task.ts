@@ -64,6 +64,8 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private overdueSinceMs: number | undefined;
   private generationCounter = 0;
   private current: TaskGeneration | undefined;
+  /** The generations that are being started. They must not outlive the task, which frees its quota when it ends. */
+  private readonly starting = new Set<TaskGeneration>();
   private readonly state: TaskState;
   private readonly stateForwarder: StateForwarder;
   private checkpointOutputBytes = 0; // bytes of output that the current generation wrote before the latest checkpoint
@@ -115,8 +117,10 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
    * @param limitRunnable the node refuses if it has more runnable threads than this; 0 for no limit
    */
   async start(node: number, limitRunnable = 0): Promise<Refusal | undefined> {
+    if (this.hasEnded) return refuse('task-exited').error;
     const nextGeneration = this.createGeneration(node, limitRunnable);
     const refusal = (await nextGeneration.prepare()) ?? (await this.commit(nextGeneration));
+    this.starting.delete(nextGeneration);
     if (refusal !== undefined) nextGeneration.close();
     return refusal;
   }
@@ -167,6 +171,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       onLost: (message) => (nextGeneration === this.current ? void this.recover(message) : undefined),
       freeBytes,
     });
+    this.starting.add(nextGeneration);
     return nextGeneration;
   }
 
@@ -186,6 +191,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       refusal = await this.commit(nextGeneration);
       if (refusal !== undefined) this.resumeAfterFreeze();
     }
+    this.starting.delete(nextGeneration);
     this.isMigrating = false;
     this.stateForwarder.forward(this.state);
     if (refusal === undefined) {
@@ -353,7 +359,6 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     if (this.hasEnded) return;
     this.current?.output.release();
     this.launch.send(message);
-    this.stateWait.finish(refuse('task-exited').error);
     this.close(waitStatusOf(message));
   }
 
@@ -362,7 +367,8 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     if (this.hasEnded) return;
     this.hasEnded = true;
     clearTimeout(this.timer);
-    this.current?.close();
+    this.stateWait.finish(refuse('task-exited').error);
+    for (const generation of new Set([this.current, ...this.starting])) generation?.close();
     this.emit('ended', status);
   }
 }
