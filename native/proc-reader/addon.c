@@ -265,8 +265,8 @@ static napi_value exported_read(napi_env environment, void *call) {
 }
 
 /*
- * The entry point of a Node-API addon. The module's export is the function itself. Its property `procfs` is
- * the descriptor of the private procfs, if there is one.
+ * The entry point of a Node-API addon. The module's export is the function itself. The property `procfs`
+ * holds the descriptor of the private procfs, and is absent if the mount has failed.
  */
 napi_value napi_register_module_v1(napi_env environment, napi_value exports) {
     napi_create_function(environment, "read", NAPI_AUTO_LENGTH, exported_read, NULL, &exports);

@@ -7,7 +7,7 @@
 // The addon in native/proc-reader/addon.c reports a read that would block, and this module repeats the read for a
 // limited time. After that time, the process counts as *stalled*. A stalled process must not look like an exited
 // one, so its stat is the last one read, and its links have a target that equals no real target. A process also counts
-// as stalled while its account's reads are too slow (read-budget.ts).
+// as stalled while the owning account's reads are too slow (read-budget.ts).
 //
 // Each thread tracks stalls separately. Rootless agents and commands do not load the addon, and simply wait.
 import { accessSync, lstatSync, opendirSync, readdirSync, readlinkSync } from 'node:fs';
@@ -320,7 +320,7 @@ function resolvesMounts(path: string): boolean {
   return /\/(exe|cwd|root|fd\/\d+|mountinfo)$/.test(path);
 }
 
-// Also marks the process as stalled.
+// Returns whether the process's account has used up the read budget, and then marks the process as stalled.
 function isOverBudget(state: Addon, directory: string): boolean {
   const nowMs = performance.now();
   const exhausted = state.budget.exhaustedAccounts(nowMs);

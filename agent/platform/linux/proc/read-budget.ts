@@ -3,7 +3,7 @@
 // above the file, and a user namespace can stack 65,536 mounts on one directory. See exec-locked-entries.ts.
 import type { Account } from '../subordinate-ranges';
 
-// A usual read takes about 20 µs, and a usual link in a batch 3 µs. Only the time above these allowances is charged.
+// Only the time above these allowances is charged, so that ordinary reads cost nothing.
 const FREE_MS_PER_REQUEST = 0.5;
 const FREE_MS_PER_ENTRY = 0.03;
 // Each account has a token bucket, which one slow request can overdraw.
