@@ -181,7 +181,8 @@ test('neither loses nor duplicates jobserver tokens when a recursive make migrat
     lab,
     `${SETUP}
 cat > ${OUT}.mk <<'END'
-all: sub other
+# With the other order, the recursive make could take every token before this make starts its second job.
+all: other sub
 other: ; @sleep 0.2; echo other >> ${OUT}
 sub: ; +@$(MAKE) --no-print-directory -f ${OUT}.sub
 END
