@@ -204,7 +204,7 @@ async function openNode(config: Config, nativeDirectory: string) {
   const hasPrivateProcfs = loadProcReader(nativeDirectory, (pid) =>
     member.log.warn(
       { pid },
-      'a process is stalled inside execve or close; check the file systems that it uses',
+      'a process is stalled inside execve or close, or too slow to inspect; check its file systems and mounts',
     ),
   );
   if (!hasPrivateProcfs)

@@ -2,6 +2,7 @@
 // token bucket of CPU time. While the bucket is empty, the peer's messages wait undecoded, which slows an
 // honest sender through flow control and loses nothing. The waiting bytes count against the memory limit.
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
+import { TokenBucket } from '../../platform/daemon/token-bucket';
 import { isTrustedKind, type NamedMember } from './member-names';
 
 export interface BudgetLimits {
@@ -38,8 +39,7 @@ const MAX_IDLE_BUDGETS = 1024;
 export const MAX_OVERDRAFT_MS = 10_000;
 
 export class PeerBudget {
-  private balanceMs: number;
-  private refilledAtMs = performance.now();
+  private readonly cpuMs: TokenBucket;
   /** The work of each waiting message, in order of arrival, with the bytes that the message is charged. */
   private readonly waiting = new Map<() => void, number>();
   private isScheduled = false;
@@ -51,7 +51,7 @@ export class PeerBudget {
   openStreams = 0;
 
   constructor(private readonly limits: BudgetLimits) {
-    this.balanceMs = limits.burstMs;
+    this.cpuMs = new TokenBucket({ capacity: limits.burstMs, refillPerMs: limits.cpuShare });
   }
 
   /**
@@ -141,22 +141,18 @@ export class PeerBudget {
 
   /** Charges CPU time that was spent on the peer's behalf. */
   charge(ms: number): void {
-    this.balanceMs -= ms;
+    this.cpuMs.take(ms, performance.now());
   }
 
   /** Returns how long the peer must wait until its time is no longer overdrawn. */
   delayMs(): number {
-    const { cpuShare, burstMs } = this.limits;
-    const nowMs = performance.now();
-    this.balanceMs = Math.min(burstMs, this.balanceMs + (nowMs - this.refilledAtMs) * cpuShare);
-    this.refilledAtMs = nowMs;
-    return Math.max(0, -this.balanceMs / cpuShare);
+    return this.cpuMs.delayMs(performance.now());
   }
 
   /** True if forgetting the budget would give the peer no advantage. */
   get isIdle(): boolean {
     const isEmpty = this.waiting.size + this.partialBytes + this.runningHandlers + this.openStreams === 0;
-    return isEmpty && this.delayMs() === 0 && this.balanceMs === this.limits.burstMs;
+    return isEmpty && this.cpuMs.isFull(performance.now());
   }
 
   // Handles one message per turn of the event loop, so that other peers and timers get their turns.

@@ -1,6 +1,7 @@
-// A per-user rate limit on the bytes of RPC requests, implemented as a leaky bucket. A decoded request takes
+// A per-user rate limit on the bytes of RPC requests, implemented as a token bucket. A decoded request takes
 // several times its wire size in the agent's memory, and may stay there for seconds.
 import { status, type UntypedHandleCall } from '@grpc/grpc-js';
+import { KeyedTokenBuckets } from '../../platform/daemon/token-bucket';
 import { refuseCall, type CallError, type ServiceBinding } from './handlers';
 
 const BURST_BYTES = 4 << 20; // four requests of the maximum size
@@ -21,17 +22,19 @@ class OverBudget {
 type Handler = (call: { readonly request?: unknown }, callback?: (error: CallError) => void) => void;
 
 export class RequestBudget {
-  private readonly spent = new Map<number, { readonly bytes: number; readonly atMs: number }>();
+  private readonly buckets = new KeyedTokenBuckets<number>({
+    capacity: BURST_BYTES,
+    refillPerMs: REFILL_BYTES_PER_S / 1000,
+  });
 
   /**
    * Charges `bytes` to the user's budget, or returns false if the budget is insufficient. Root is exempt.
    * `nowMs` is a monotonic time.
    */
   trySpend(uid: number, bytes: number, nowMs: number): boolean {
-    const before = this.spent.get(uid) ?? { bytes: 0, atMs: nowMs };
-    const outstanding = Math.max(0, before.bytes - ((nowMs - before.atMs) / 1000) * REFILL_BYTES_PER_S);
-    if (uid === 0 || outstanding + bytes > BURST_BYTES) return uid === 0;
-    this.spent.set(uid, { bytes: outstanding + bytes, atMs: nowMs });
+    if (uid === 0) return true;
+    if (bytes > this.buckets.balance(uid, nowMs)) return false;
+    this.buckets.take(uid, bytes, nowMs);
     return true;
   }
 

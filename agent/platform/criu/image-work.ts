@@ -1,6 +1,7 @@
 // Limits the time that the agent spends on CRIU's images (image-format.ts). A user's CRIU or an untrusted node can
 // write many images that are each within the size limits, and can repeat a failed migration at will. The unit of
 // work is the cost of decoding one field. The dump of a process with 4000 threads took about a million units.
+import { TokenBucket } from '../daemon/token-bucket';
 
 /** The work that every turn of the event loop may do, so that an attack does not fail ordinary migrations. */
 export const GUARANTEED_WORK_PER_TURN = 256 << 10;
@@ -11,19 +12,19 @@ const REFILL_WORK_PER_MS = 256;
 
 /** The token bucket of one thread. All times are monotonic milliseconds. */
 export class ImageWorkBudget {
-  private balance = BURST_WORK;
-  private refilledAtMs = 0;
+  private readonly bucket = new TokenBucket({ capacity: BURST_WORK, refillPerMs: REFILL_WORK_PER_MS });
+  private turnStartMs = 0;
 
   /** Returns the work that a turn may do if the turn starts at `nowMs`. */
   startTurn(nowMs: number): number {
-    this.balance = Math.min(BURST_WORK, this.balance + (nowMs - this.refilledAtMs) * REFILL_WORK_PER_MS);
-    this.refilledAtMs = nowMs;
-    return Math.min(MAX_WORK_PER_TURN, GUARANTEED_WORK_PER_TURN + this.balance);
+    this.turnStartMs = nowMs;
+    return Math.min(MAX_WORK_PER_TURN, GUARANTEED_WORK_PER_TURN + this.bucket.balance(nowMs));
   }
 
-  /** Deducts the work that the turn has done. */
+  /** Deducts the work that the turn has done. Never overdraws the bucket, which would reduce the guarantee. */
   endTurn(work: number): void {
-    this.balance = Math.max(0, this.balance - Math.max(0, work - GUARANTEED_WORK_PER_TURN));
+    const extraWork = Math.max(0, work - GUARANTEED_WORK_PER_TURN);
+    this.bucket.take(Math.min(extraWork, this.bucket.balance(this.turnStartMs)), this.turnStartMs);
   }
 }
 

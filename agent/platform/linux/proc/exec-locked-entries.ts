@@ -16,7 +16,8 @@ import { basename, join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
-import { accountOf } from '../subordinate-ranges';
+import { KeyedTokenBuckets } from '../../daemon/token-bucket';
+import { accountOf, type Account } from '../subordinate-ranges';
 import {
   findSubstituteStatus,
   MAX_USUAL_STATUS_BYTES,
@@ -24,7 +25,7 @@ import {
   substituteStatus,
 } from './long-statuses';
 import { privateProcPath, usePrivateProcfs } from './private-procfs';
-import { chargeableMs, ReadBudget } from './read-budget';
+import { chargeableMs, READ_BUDGET } from './read-budget';
 import { attempt, BUFFER_BYTES, readLongProcFile, readProcFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
@@ -50,7 +51,7 @@ interface Addon {
   readonly read: AddonRead;
   readonly buffer: Buffer;
   readonly stalls: StallTracker;
-  readonly budget: ReadBudget;
+  readonly budget: KeyedTokenBuckets<Account>;
   readonly onStall: (pid: number) => void;
 }
 
@@ -76,7 +77,13 @@ export function loadProcReader(nativeDirectory: string, onStall: (pid: number) =
   const read = module.exports as AddonRead & { readonly procfs?: number };
   if (read.procfs !== undefined) usePrivateProcfs(read.procfs);
   const isBlocked = (directory: string): boolean => !read(directory, '', 0, buffer);
-  addon = { read, buffer, stalls: new StallTracker(isBlocked), budget: new ReadBudget(), onStall };
+  addon = {
+    read,
+    buffer,
+    stalls: new StallTracker(isBlocked),
+    budget: new KeyedTokenBuckets(READ_BUDGET),
+    onStall,
+  };
   setEnvironmentData(DIRECTORY_KEY, nativeDirectory);
   return read.procfs !== undefined;
 }
@@ -312,7 +319,7 @@ function readWithAddon(
   if (spentMs === 0 || !paths.some(resolvesMounts)) return buffer;
   const result = Buffer.from(buffer); // the next read overwrites the buffer
   const uid = readRealUid(directory);
-  if (uid !== undefined) budget.charge(accountOf(uid), spentMs, performance.now());
+  if (uid !== undefined) budget.take(accountOf(uid), spentMs, performance.now());
   return result;
 }
 
@@ -323,7 +330,7 @@ function resolvesMounts(path: string): boolean {
 // Returns whether the process's account has used up the read budget, and then marks the process as stalled.
 function isOverBudget(state: Addon, directory: string): boolean {
   const nowMs = performance.now();
-  const exhausted = state.budget.exhaustedAccounts(nowMs);
+  const exhausted = state.budget.emptyKeys(nowMs);
   const uid = exhausted.length === 0 ? undefined : readRealUid(directory);
   if (uid === undefined || !exhausted.includes(accountOf(uid))) return false;
   markStalled(state, directory, uid, identifyDirectory(directory));

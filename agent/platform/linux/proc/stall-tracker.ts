@@ -1,14 +1,14 @@
 // Decides how long a thread of the agent waits for a process that is inside execve(2), and remembers the
 // processes for which the wait has failed. See exec-locked-entries.ts. A `key` is a process's directory in a
 // /proc. All times are monotonic milliseconds.
+import { KeyedTokenBuckets } from '../../daemon/token-bucket';
 import type { Account } from '../subordinate-ranges';
 
 /** An ordinary execve takes about a millisecond, but much longer on an overloaded machine. */
 export const MAX_WAIT_MS = 2000;
 // Each user has a token bucket for the waits, so that one user's processes can neither take much of the main
 // thread's time nor shorten the waits for other users' processes.
-const BURST_MS = 2 * MAX_WAIT_MS;
-const REFILL_SHARE = 0.05;
+const WAIT_BUDGET = { capacity: 2 * MAX_WAIT_MS, refillPerMs: 0.05 };
 /** How long a stall is remembered. Longer than a preflight, which may have used data from during the stall. */
 const RETENTION_MS = 15_000;
 
@@ -22,8 +22,7 @@ interface Stall {
 
 export class StallTracker {
   private readonly stalls = new Map<string, Stall>();
-  /** For each account, the time at which the bucket is full again. */
-  private readonly fullAtMs = new Map<Account, number>();
+  private readonly budget = new KeyedTokenBuckets<Account>(WAIT_BUDGET);
   private prunedAtMs = 0;
 
   /** `isBlocked` returns whether an abandoned read of a process is still waiting. */
@@ -33,14 +32,12 @@ export class StallTracker {
   allowedWaitMs(key: string, account: Account, nowMs: number): number {
     this.prune(nowMs);
     if (this.stalls.has(key)) return 0;
-    const spentMs = Math.max(0, (this.fullAtMs.get(account) ?? 0) - nowMs) * REFILL_SHARE;
-    return Math.max(0, Math.min(MAX_WAIT_MS, BURST_MS - spentMs));
+    return Math.max(0, Math.min(MAX_WAIT_MS, this.budget.balance(account, nowMs)));
   }
 
   /** Charges a wait that has just ended to the account. */
   charge(account: Account, waitedMs: number, nowMs: number): void {
-    const startMs = nowMs - waitedMs;
-    this.fullAtMs.set(account, Math.max(this.fullAtMs.get(account) ?? 0, startMs) + waitedMs / REFILL_SHARE);
+    this.budget.take(account, waitedMs, nowMs - waitedMs);
   }
 
   markStalled(key: string, stall: Stall): void {
@@ -65,6 +62,6 @@ export class StallTracker {
     this.prunedAtMs = nowMs;
     for (const [key, { atMs }] of this.stalls)
       if (nowMs - atMs > RETENTION_MS && !this.isBlocked(key)) this.stalls.delete(key);
-    for (const [account, fullAtMs] of this.fullAtMs) if (fullAtMs < nowMs) this.fullAtMs.delete(account);
+    this.budget.forgetFull(nowMs);
   }
 }
