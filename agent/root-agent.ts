@@ -48,6 +48,7 @@ import { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
 import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
 import { loadInterfaceList } from './platform/linux/local-addresses';
+import { IdentificationBudget } from './platform/linux/identification-budget';
 import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
 import { installNodeWorkarounds } from './cluster/rpc/node-workarounds';
 import { loadCertificateFilter } from './platform/native/certificate-filter';
@@ -176,6 +177,7 @@ export async function startRootAgent(
   const components = buildComponents(node);
   const reservedPids = await recover(components);
   limitWaitsForExec();
+  node.table.budget = new IdentificationBudget(() => performance.now());
   const stopServing = await serve(components, reservedPids, liveConfig, onRemoved, extendStopTimeout);
   return async () => {
     await stopServing();

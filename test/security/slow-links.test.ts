@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { startLab } from '../helpers/lab';
+import type { TestProcess } from '../helpers/running';
 
 const ROOT = join(__dirname, '../..');
 
@@ -19,26 +20,44 @@ for _ in range(14):
 for _ in range(1000): os.open("/opt", os.O_PATH)
 print(os.getpid(), flush=True); sys.stdin.read()`;
 
-// Stands in for the agent. Scans the attacker repeatedly, as it would scan the attacker's forks, and then itself.
-const SCAN = `const [root, pid] = process.argv.slice(1);
+// Stands in for the agent. Scans the attacker repeatedly, as it would scan the attacker's forks, and then itself. The
+// agent kills a new deputy that it does not recognize.
+const SCAN = `const [root, pid, uid, deputy] = process.argv.slice(1);
 const entries = require(root + '/dist/agent/platform/linux/proc/exec-locked-entries');
-const { readFdLinks } = require(root + '/dist/agent/platform/linux/proc/proc');
+const { isDeputy, readFdLinks } = require(root + '/dist/agent/platform/linux/proc/proc');
 entries.loadProcReader(root + '/native/build', () => {});
 entries.limitWaitsForExec();
 const isStalled = (pid) => readFdLinks(pid).some(({ link }) => link.startsWith('stalled:'));
 console.log(JSON.stringify({
   attacker: Array(50).fill(Number(pid)).some(isStalled),
   bystander: isStalled(process.pid),
-  reported: entries.findStalledProcess(${ATTACKER}),
+  reported: entries.findStalledProcess(Number(uid)),
+  isDeputy: isDeputy(Number(deputy)),
 }));`;
 
-test("treats a user's processes as stalled if their links are slow, and still reads other users' links", async () => {
-  const lab = await startLab({ nodes: 1, agent: false });
-  const attack = ['unshare', '--map-root-user', '--mount', '/usr/bin/python3', '-c', STACK_MOUNTS];
-  const attacker = lab.spawn('n1', [...setprivFor(ATTACKER), ...attack], { cwd: '/' });
-  const [, pid = ''] = await attacker.waitForOutput(/^(\d+)\n/);
-  const result = await lab.output('n1', [process.execPath, '-e', SCAN, ROOT, pid]);
-  attacker.stdin.end();
-  await attacker.result();
-  expect(JSON.parse(result)).toEqual({ attacker: true, bystander: false, reported: Number(pid) });
-});
+// A user can pass such descriptors to a process of root's, such as krg-restart.
+test.each([ATTACKER, 0])(
+  'treats a process of UID %d as stalled if its links are slow, and still inspects root and deputies',
+  async (uid) => {
+    const lab = await startLab({ nodes: 1, agent: false });
+    await lab.output('n1', ['sh', '-c', 'mount -t tmpfs none /srv && cp /bin/sh /srv/krg-deputy']);
+    const [attacker, deputy] = [
+      ['unshare', '--map-root-user', '--mount', '/usr/bin/python3', '-c', STACK_MOUNTS],
+      ['/srv/krg-deputy', '-c', 'echo $$; read line'],
+    ].map((command) => lab.spawn('n1', [...setprivFor(uid), ...command], { cwd: '/' })) as [
+      TestProcess,
+      TestProcess,
+    ];
+    const [, pid = ''] = await attacker.waitForOutput(/^(\d+)\n/);
+    const [, deputyPid = ''] = await deputy.waitForOutput(/^(\d+)\n/);
+    const result = await lab.output('n1', [process.execPath, '-e', SCAN, ROOT, pid, String(uid), deputyPid]);
+    for (const { stdin } of [attacker, deputy]) stdin.end();
+    await Promise.all([attacker.result(), deputy.result()]);
+    expect(JSON.parse(result)).toEqual({
+      attacker: true,
+      bystander: false,
+      reported: Number(pid),
+      isDeputy: true,
+    });
+  },
+);

@@ -41,6 +41,11 @@ export class KeyedTokenBuckets<Key> {
 
   constructor(private readonly limits: BucketLimits) {}
 
+  /** The number of buckets that may not be full. */
+  get size(): number {
+    return this.buckets.size;
+  }
+
   balance(key: Key, nowMs: number): number {
     return this.buckets.get(key)?.balance(nowMs) ?? this.limits.capacity;
   }

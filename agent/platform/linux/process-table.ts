@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { readProcLinks, unlessStalled } from './proc/exec-locked-entries';
 import { findOutdatedChildren } from './ancestry';
+import type { IdentificationBudget, Purpose } from './identification-budget';
 import { isClusterPid, localPid } from '../../../proto/pid';
 import { NumberSet } from '../../../proto/number-set';
 import {
@@ -52,6 +53,8 @@ interface ProcessFacts {
   readonly inGuest: boolean;
   comm: string;
   kind: ProcessKind;
+  /** Set if the facts may be outdated, because the budget has postponed an identification. */
+  readonly postponed?: Purpose;
 }
 
 // Matches krg's helper programs. Excludes krg-command and krg-proc-view, which users run under names such as
@@ -100,6 +103,8 @@ export class ProcessTable {
   /** Since the last repair of the parent links: the PIDs whose process has exited, and those that were read. */
   private readonly endedPids = new Set<number>();
   private readonly rereadPids = new Set<number>();
+  /** The results of `isCriuLauncher` in the current refresh. */
+  private readonly criuLaunchers = new Map<number, boolean>();
   private readonly ownNamespace = readProcLink(process.pid, 'ns/pid');
   private guestNamespace: string | undefined;
   private readonly schedstats = new SchedstatReader();
@@ -110,6 +115,8 @@ export class ProcessTable {
   private memoryHolders: ReadonlySet<number> = new Set();
   /** Returns whether a home record of this node lists the PID. The agent sets this function. */
   hasMigrated: (pid: number) => boolean = () => false;
+  /** The agent sets the budget after its recovery, which must see all processes. */
+  budget: IdentificationBudget | undefined;
 
   /**
    * `nativeDirectory` contains krg's helper programs. A program with the same name elsewhere counts as a
@@ -189,10 +196,20 @@ export class ProcessTable {
 
   /** Rereads only one process and its ancestors, so that the cost does not grow with the number of processes. */
   refreshAncestry(outerPid: number): void {
+    this.startRefresh();
     let next: number | undefined = outerPid;
     for (let count = 0; next !== undefined && next !== 0 && count < MAX_ANCESTRY_READS; count++)
       next = this.readOne(next)?.parentOuterPid;
     if (next !== 0) this.refreshAfterFreeze();
+  }
+
+  private startRefresh(): void {
+    this.criuLaunchers.clear();
+    this.budget?.startRefresh();
+  }
+
+  private mustPostpone(outerPid: number, purpose: Purpose): boolean {
+    return this.budget?.mustPostpone(outerPid, purpose) ?? false;
   }
 
   private hasNotRun(old: NodeProcess): boolean {
@@ -220,14 +237,23 @@ export class ProcessTable {
 
   // Updates the entries in place, so that the sleeping majority causes no garbage.
   private read(isUnchanged: (old: NodeProcess) => boolean): void {
+    this.startRefresh();
     let listedCount = 0;
     for (const outerPid of this.listed) {
       const old = this.processes.get(outerPid);
-      const isCurrent = old !== undefined && this.factsByPid.has(outerPid) && isUnchanged(old);
+      if (old === undefined && this.mustPostpone(outerPid, 'identify')) continue;
+      const isCurrent = old !== undefined && this.canKeepFacts(outerPid) && isUnchanged(old);
       if (isCurrent || this.readOne(outerPid) !== undefined) listedCount++;
     }
     if (listedCount < Math.max(this.processes.size, this.factsByPid.size)) this.removeUnlisted();
     this.repairParentLinks();
+  }
+
+  private canKeepFacts(outerPid: number): boolean {
+    const facts = this.factsByPid.get(outerPid);
+    return (
+      facts !== undefined && (facts.postponed === undefined || this.mustPostpone(outerPid, facts.postponed))
+    );
   }
 
   private removeUnlisted(): void {
@@ -291,8 +317,21 @@ export class ProcessTable {
 
   private factsOf(outerPid: number, stat: ProcStat): ProcessFacts | undefined {
     const [old, nowMs] = [this.cachedFactsOf(outerPid, stat), performance.now()];
-    const isSame = old !== undefined && old.comm === stat.comm && old.kind !== 'deputy';
-    if (isSame && nowMs - old.sinceMs > RECHECK_PERIOD_MS) return old;
+    const hasSameName = old?.comm === stat.comm;
+    const sinceMs = hasSameName && old.kind !== 'deputy' ? old.sinceMs : nowMs;
+    if (old?.postponed === undefined && nowMs - sinceMs > RECHECK_PERIOD_MS) return old;
+    const purpose = hasSameName ? 'recheck' : 'identify';
+    if (this.mustPostpone(outerPid, purpose)) return old && { ...old, postponed: purpose };
+    const read = (): ProcessFacts | undefined => this.readFacts(outerPid, stat, old, sinceMs);
+    return this.budget === undefined ? read() : this.budget.charge(outerPid, read);
+  }
+
+  private readFacts(
+    outerPid: number,
+    stat: ProcStat,
+    old: ProcessFacts | undefined,
+    sinceMs: number,
+  ): ProcessFacts | undefined {
     const status = readStatus(outerPid);
     if (status === undefined) return undefined;
     const identity = unlessStalled(() => this.identify(outerPid, stat));
@@ -302,7 +341,7 @@ export class ProcessTable {
     const pid = inGuest ? (status.nsPids[1] ?? outerPid) : localPid(this.node, outerPid);
     return {
       startTicks: stat.startTicks,
-      sinceMs: isSame ? old.sinceMs : nowMs,
+      sinceMs,
       pid,
       uid: status.uid,
       inGuest,
@@ -340,13 +379,16 @@ export class ProcessTable {
 
   // Whether a process is a krg helper, or a CRIU process that descends from a krg helper. CRIU forks copies
   // of itself, hence the recursion. The depth is limited because a user can build an endless chain of
-  // processes named criu.
+  // processes named criu. The results are cached, because thousands of such processes can share their ancestors.
   private isCriuLauncher(outerPid: number, maxDepth = MAX_HELPER_DEPTH): boolean {
+    const cached = this.criuLaunchers.get(outerPid);
+    if (cached !== undefined) return cached;
     const exe = readProcLink(outerPid, 'exe') ?? '';
-    return (
+    const isLauncher =
       this.krgProgramOf(exe) !== undefined ||
-      (maxDepth > 0 && CRIU.test(exe) && this.isCriuLauncher(readStat(outerPid)?.ppid ?? 0, maxDepth - 1))
-    );
+      (maxDepth > 0 && CRIU.test(exe) && this.isCriuLauncher(readStat(outerPid)?.ppid ?? 0, maxDepth - 1));
+    this.criuLaunchers.set(outerPid, isLauncher);
+    return isLauncher;
   }
 
   /**

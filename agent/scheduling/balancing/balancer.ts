@@ -37,6 +37,9 @@ type Dependencies = Pick<
 >;
 
 const MAX_SAMPLING_CPU_SHARE = 0.05; // fraction of one CPU
+// The minimum distance between two samples, as a multiple of the first sample's CPU time. Tens of thousands of active
+// processes would otherwise keep the main thread busy all the time.
+const MIN_SAMPLE_SPACING = 8;
 
 type MigrationExecutor = (decision: MigrateDecision) => Promise<void>;
 
@@ -51,6 +54,7 @@ export class Balancer {
   /** Returns the memory that arriving guests may still take, if a cap applies. Set by the workstation. */
   admissibleGuestBytes = (): number | undefined => undefined;
   private stopSampling: () => void = () => undefined;
+  private earliestSampleMs = 0;
   private pace = INITIAL_PACE;
   private loads = new Map<number, number>();
   readonly userPresence: UserPresence;
@@ -159,11 +163,13 @@ export class Balancer {
 
   private sample(): void {
     const nowMs = performance.now();
+    if (nowMs < this.earliestSampleMs) return;
     const usedBefore = process.cpuUsage();
     const { load, processes } = this.workload.sample(nowMs);
     const { user, system } = process.cpuUsage(usedBefore);
-    const isExpensive =
-      (user + system) / 1000 > MAX_SAMPLING_CPU_SHARE * this.agent.config.balance.interval_ms;
+    const cpuMs = (user + system) / 1000;
+    this.earliestSampleMs = nowMs + MIN_SAMPLE_SPACING * cpuMs;
+    const isExpensive = cpuMs > MAX_SAMPLING_CPU_SHARE * this.agent.config.balance.interval_ms;
     this.pace = paceAfter(this.pace, { isExpensive, unmeasured: load.unmeasured ?? 0, cpus: load.cpus });
     this.loads = new Map(processes.map((process) => [process.pid, process.load]));
     this.history.record(load.runnable, () => this.workload.activeProcesses(), Date.now());

@@ -16,8 +16,7 @@ import { basename, join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
-import { KeyedTokenBuckets } from '../../daemon/token-bucket';
-import { accountOf, type Account } from '../subordinate-ranges';
+import { accountOf } from '../subordinate-ranges';
 import {
   findSubstituteStatus,
   MAX_USUAL_STATUS_BYTES,
@@ -25,7 +24,7 @@ import {
   substituteStatus,
 } from './long-statuses';
 import { privateProcPath, usePrivateProcfs } from './private-procfs';
-import { chargeableMs, READ_BUDGET } from './read-budget';
+import { chargeableMs, ReadBudget } from './read-budget';
 import { attempt, BUFFER_BYTES, readLongProcFile, readProcFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
@@ -51,7 +50,7 @@ interface Addon {
   readonly read: AddonRead;
   readonly buffer: Buffer;
   readonly stalls: StallTracker;
-  readonly budget: KeyedTokenBuckets<Account>;
+  readonly budget: ReadBudget;
   readonly onStall: (pid: number) => void;
 }
 
@@ -60,6 +59,7 @@ let areWaitsLimited = false;
 /** The last stat of each process. `directory` tells the process from a later holder of the PID. */
 const lastStats = new Map<number, { text: string; directory: string | undefined }>();
 let stalledReads = 0;
+let ignoresBudget = false;
 
 /**
  * Loads the addon for the calling thread and its later workers. The calling thread's reads still wait without a
@@ -81,7 +81,7 @@ export function loadProcReader(nativeDirectory: string, onStall: (pid: number) =
     read,
     buffer,
     stalls: new StallTracker(isBlocked),
-    budget: new KeyedTokenBuckets(READ_BUDGET),
+    budget: new ReadBudget(),
     onStall,
   };
   setEnvironmentData(DIRECTORY_KEY, nativeDirectory);
@@ -101,6 +101,25 @@ export function unlessStalled<T>(read: () => T): T | undefined {
   const before = stalledReads;
   const result = read();
   return stalledReads === before ? result : undefined;
+}
+
+/**
+ * Runs `read` even for a process whose account has used up the read budget. Use for a single link if a wrong answer
+ * would end a program. `read` must be synchronous.
+ */
+export function despiteReadBudget<T>(read: () => T): T {
+  ignoresBudget = true;
+  try {
+    return read();
+  } finally {
+    ignoresBudget = false;
+  }
+}
+
+/** Records as stalled a process of user `uid` that the caller has not had time to inspect. */
+export function reportStalled(pid: number, uid: number): void {
+  const directory = `/proc/${pid}`;
+  if (addon !== undefined) markStalled(addon, directory, uid, identifyDirectory(directory));
 }
 
 /** Returns the PID of a process of user `uid` that is stalled or has been stalled recently. */
@@ -319,7 +338,7 @@ function readWithAddon(
   if (spentMs === 0 || !paths.some(resolvesMounts)) return buffer;
   const result = Buffer.from(buffer); // the next read overwrites the buffer
   const uid = readRealUid(directory);
-  if (uid !== undefined) budget.take(accountOf(uid), spentMs, performance.now());
+  if (uid !== undefined) budget.charge(accountOf(uid), keyOf(directory), spentMs, performance.now());
   return result;
 }
 
@@ -330,11 +349,14 @@ function resolvesMounts(path: string): boolean {
 // Returns whether the process's account has used up the read budget, and then marks the process as stalled.
 function isOverBudget(state: Addon, directory: string): boolean {
   const nowMs = performance.now();
-  const exhausted = state.budget.emptyKeys(nowMs);
-  const uid = exhausted.length === 0 ? undefined : readRealUid(directory);
-  if (uid === undefined || !exhausted.includes(accountOf(uid))) return false;
+  const uid = !ignoresBudget && state.budget.isAnyExhausted(nowMs) ? readRealUid(directory) : undefined;
+  if (uid === undefined || !state.budget.isExhausted(accountOf(uid), keyOf(directory), nowMs)) return false;
   markStalled(state, directory, uid, identifyDirectory(directory));
   return true;
+}
+
+function keyOf(directory: string): string {
+  return `${directory} ${identifyDirectory(directory)}`;
 }
 
 function readRealUid(directory: string): number | undefined {

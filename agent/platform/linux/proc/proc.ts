@@ -6,6 +6,7 @@ import { lstatSync, readdirSync, readlinkSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
 import { RefusalError } from '../../../../proto/errors';
 import {
+  despiteReadBudget,
   forgetOtherProcesses,
   listFds,
   readFdMode,
@@ -309,6 +310,11 @@ export function readLoginUid(pid: number): number | undefined {
   return attempt(() => Number(readProcFile(`/proc/${pid}/loginuid`)));
 }
 
+/** Returns the owner of /proc/PID, which is the effective UID even for a non-dumpable process. Costs one lstat(2). */
+export function readEffectiveUid(pid: number): number | undefined {
+  return attempt(() => lstatSync(privateProcPath(`/proc/${pid}`), { throwIfNoEntry: false })?.uid);
+}
+
 /**
  * Whether a process of user `uid` is non-dumpable, so that the user cannot read its memory. The kernel makes
  * root the owner of the /proc files of such a process.
@@ -354,10 +360,10 @@ export function readProcLink(pid: number | 'self', name: string): string | undef
 
 /**
  * Whether a process runs krg-deputy, the relay that replaces a migrated process on its original node. The
- * deputy may not be listening yet.
+ * deputy may not be listening yet. The agent ends a program whose deputy is gone, so the read has no budget.
  */
 export function isDeputy(pid: number): boolean {
-  return /\/krg-deputy( \(deleted\))?$/.test(readProcLink(pid, 'exe') ?? '');
+  return /\/krg-deputy( \(deleted\))?$/.test(despiteReadBudget(() => readProcLink(pid, 'exe')) ?? '');
 }
 
 /**
