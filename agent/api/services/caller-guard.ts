@@ -2,6 +2,7 @@
 // socket, before any other handler sees a call.
 import { status, type UntypedHandleCall } from '@grpc/grpc-js';
 import { formatRefusal } from '../../../proto/errors';
+import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import { refuseCall, type CallError, type ServiceBinding } from '../../cluster/rpc/handlers';
 import type { LocalCaller } from '../../platform/native/peer-credentials';
 import { accessNeededFor } from './local-authorization';
@@ -21,7 +22,8 @@ export function guardCaller({ service, handlers }: ServiceBinding, caller: Local
       caller
         .whyDenied(accessNeededFor(method, call.request))
         .then((reason) => reason ?? caller.refreshUserName?.())
-        .then((reason) => {
+        .then(async (reason) => {
+          await awaitUserTurn(caller.limitsUid);
           if (reason !== undefined) fail({ code: status.PERMISSION_DENIED, details: formatRefusal(reason) });
           else if (!call.cancelled) handle(call, callback);
         })

@@ -5,6 +5,7 @@
 import { unlessStalled, hasDetachedRoot } from '../../platform/linux/proc/exec-locked-entries';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { refusal, type Refusal } from '../../../proto/errors';
+import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import type { AgentContext } from '../../context';
 import { whyNotListed } from '../../platform/linux/account-names';
 import {
@@ -121,6 +122,7 @@ export class CallerCheck {
       this.whyVisiblyConfined(peer, context, access) ??
       (await this.whyLabeled(peer)) ??
       (await this.probe(peer, context, access));
+    await awaitUserTurn(subordinateOwnerOf(peer.uid) ?? peer.uid);
     // Checked last, because only then has the PID denoted the same process throughout.
     return readStartTicksOf(pid, procInode) === startTicks ? reason : exited();
   }

@@ -18,6 +18,7 @@ import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import { hasTooManyGroups } from '../../migration/preflight/process-limits';
 import { findEnclosingJob } from '../../migration/trees/enclosing-job';
 import { countNotifyFilters } from '../../migration/trees/nested-trees';
+import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import type { AgentContext } from '../../context';
 import type { ExecPlacement } from './exec-placement';
 import type { Balancer } from '../balancing/balancer';
@@ -173,6 +174,11 @@ export class RunServer {
   private async handleRequest(client: RunClient, caller: LocalCaller): Promise<void> {
     const frame = await client.readFrame(REQUEST_TIMEOUT_MS);
     if (frame === undefined) return client.end(answerOf(refuse('invalid-krgrun-request').error, true));
+    await awaitUserTurn(caller.limitsUid, (cancel) => client.onceClosed(cancel));
+    if (client.isConnected) await this.dispatch(frame, client, caller);
+  }
+
+  private async dispatch(frame: Frame, client: RunClient, caller: LocalCaller): Promise<void> {
     const access = accessNeededFor(frame);
     const warmedUp = this.warmUpCgroups(frame, access);
     const denial = await caller.whyDenied(access);

@@ -2,8 +2,10 @@
 import { EventEmitter } from 'node:events';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { UntypedServiceImplementation } from '@grpc/grpc-js';
+import { guardCaller } from '../../../../../agent/api/services/caller-guard';
+import type { LocalCaller } from '../../../../../agent/platform/native/peer-credentials';
 import { guardHandlers } from '../../../../../agent/cluster/rpc/handlers';
-import { enqueueFairly } from '../../../../../agent/cluster/rpc/fair-queue';
+import { awaitUserTurn, enqueueFairly } from '../../../../../agent/cluster/rpc/fair-queue';
 
 test('starts one call per event loop iteration, round-robin between callers', async () => {
   const started: string[] = [];
@@ -34,4 +36,48 @@ test('delivers simultaneously ready replies one at a time', async () => {
   expect(delivered).toEqual([]);
   await turn();
   expect(delivered).toEqual([1]);
+});
+
+test.each([
+  [1000, ['other', 'other', 'other', 'slow user']],
+  [0, ['other', 'slow user', 'other', 'other']],
+])('pauses UID %d after a slow step only if the user is not root', async (uid, expected) => {
+  const order: string[] = [];
+  jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick'] });
+  try {
+    const slow = awaitUserTurn(uid).then(() => jest.advanceTimersByTime(100));
+    const next = awaitUserTurn(uid).then(() => order.push('slow user'));
+    for (let step = 0; step < 3; step++) await awaitUserTurn(1001).then(() => order.push('other'));
+    await turn(); // ends the measurement of the last step
+    jest.advanceTimersByTime(100);
+    await Promise.all([slow, next]);
+    await turn();
+  } finally {
+    jest.useRealTimers();
+  }
+  expect(order).toEqual(expected);
+});
+
+test('ends the wait for a turn when the request is canceled', async () => {
+  const connection = new EventEmitter();
+  const order: string[] = [];
+  const earlier = awaitUserTurn(1000).then(() => order.push('earlier'));
+  const canceled = awaitUserTurn(1000, (cancel) => connection.once('close', cancel)).then(() =>
+    order.push('canceled'),
+  );
+  connection.emit('close');
+  await Promise.all([earlier, canceled]);
+  expect(order).toEqual(['canceled', 'earlier']);
+});
+
+// The check of a caller waits for a helper process, so many calls can pass the check together.
+test('starts local calls one at a time after the check of the caller', async () => {
+  let startedCount = 0;
+  const caller = { limitsUid: 1000, whyDenied: () => Promise.resolve(undefined) } as unknown as LocalCaller;
+  const { handlers } = guardCaller({ service: {}, handlers: { Nodes: () => void startedCount++ } }, caller);
+  const call = handlers['Nodes'] as (call: object) => void;
+  for (let count = 0; count < 3; count++) call({ request: {}, cancelled: false });
+  const counts = new Set<number>();
+  for (; startedCount < 3; await turn()) counts.add(startedCount);
+  expect([...counts]).toEqual([0, 1, 2]);
 });
