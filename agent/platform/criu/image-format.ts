@@ -204,12 +204,17 @@ type NewValue = number | bigint | Buffer | undefined;
 
 /**
  * Returns the message with new values for the given field numbers. The value `undefined` removes a field.
- * Fields that the message lacks are not added.
+ * Fields that the message lacks are not added. A number replaces every element of a repeated field. A buffer is
+ * written only once, because a forged message could otherwise multiply its size by repeating an empty field.
  */
 export function withFields(message: Buffer, changes: ReadonlyMap<number, NewValue>): Buffer {
   const result = new Splicer(message);
-  for (const { number, raw } of eachField(message, (found) => changes.has(found)))
-    result.replace(raw, encode(number, changes.get(number)));
+  const written: number[] = [];
+  for (const { number, raw } of eachField(message, (found) => changes.has(found))) {
+    const value = written.includes(number) ? undefined : changes.get(number);
+    if (typeof value === 'object') written.push(number);
+    result.replace(raw, encode(number, value));
+  }
   return result.finish();
 }
 
