@@ -34,3 +34,21 @@ test('does not stop a process again that has received SIGCONT in the meantime', 
     program.kill('SIGKILL');
   }
 });
+
+test.each([
+  ['krg[no-tcp-sockets]', 'False'],
+  ['another key', 'True'],
+])('lists TCP sockets only if the dump request permits: %s', (request, isListed) => {
+  // Receives the request and queries the kernel as CRIU does. The first reply is NLMSG_DONE if no socket is listed.
+  const criu = `
+import socket, struct, sys
+listener = socket.create_server(("127.0.0.1", 0))
+agent, criu = socket.socketpair()
+agent.send(sys.argv[1].encode()); criu.recv(100)
+diag = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 4) # NETLINK_SOCK_DIAG
+query = struct.pack("IHHIIBBxxI48x", 72, 20, 0x301, 0, 0, socket.AF_INET, socket.IPPROTO_TCP, 0xffffffff)
+diag.sendmsg([query], [], 0, (0, 0))
+print(struct.unpack_from("4xH", diag.recv(1 << 16))[0] == 20, end="") # SOCK_DIAG_BY_FAMILY`;
+  const env = { ...process.env, LD_PRELOAD };
+  expect(execFileSync('/usr/bin/python3', ['-c', criu, request], { env, encoding: 'utf8' })).toBe(isListed);
+});

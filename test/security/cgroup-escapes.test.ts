@@ -20,6 +20,7 @@ const enterService = (name: string): string => `
   mkdir -p $service; chown -R ${ATTACKER} $service; echo $$ >$service/cgroup.procs`;
 
 beforeAll(async () => {
+  process.env.KRG_FAILPOINTS = '1';
   lab = await startLab();
 });
 
@@ -149,23 +150,40 @@ time.sleep(600)`;
   expect(stdout).toBe(`0::/slice/${name}/inner\n`);
 });
 
-describe('a process whose cgroup refuses its return', () => {
-  const leaser = `
-import fcntl, os, signal, time
-signal.signal(signal.SIGIO, signal.SIG_IGN)
-fcntl.fcntl(os.open(os.environ["service"] + "/cgroup.procs", os.O_RDONLY), fcntl.F_SETLEASE, fcntl.F_RDLCK)
-print("leased", flush=True)
-time.sleep(600)`;
+// The agent then moves the tree to a freeze cgroup outside the slice, because CRIU and the injection need a thaw.
+test.each([
+  ['checkpoint', 'source-frozen', 'checkpoint $pid', 0],
+  ['dump', 'source-frozen', 'migrate $pid n2', 1], // refused and rolled back
+  ['injection', 'source-injecting', 'migrate $pid n2', 0],
+])(
+  "keeps each process's cgroup if root freezes the slice before the %s",
+  async (name, failpoint, command, code) => {
+    const { stdout } = await shell(`slice=$(findmnt -nt cgroup2 -o TARGET | tail -1)/slice/paused-${name}
+    mkdir -p $slice/service/inner; chown -R ${ATTACKER} $slice/service
+    ${AS_USER} sh -c 'sleep 600 & exec sleep 600' </dev/null >/dev/null 2>&1 & pid=$!
+    until [ "$(cat /proc/$pid/comm)" = sleep ] && child=$(pgrep -xP $pid sleep); do sleep 0.01; done
+    echo $pid >$slice/service/cgroup.procs; echo $child >$slice/service/inner/cgroup.procs
+    mkdir -p /run/krg/failpoints; failpoint=/run/krg/failpoints/${failpoint}; echo pause >$failpoint
+    ${command} >&2 & request=$!
+    until [ -e $failpoint.reached ]; do sleep 0.01; done
+    echo 1 >$slice/cgroup.freeze; rm $failpoint*; wait $request; echo $?; echo 0 >$slice/cgroup.freeze
+    while grep -q freeze- /proc/{$pid,$child}/cgroup; do sleep 0.01; done
+    sed -n 's/^0:://p' /proc/{$pid,$child}/cgroup; find $slice -name 'freeze-*'; kill -KILL $pid $child`);
+    expect(stdout).toBe(`${code}\n/slice/paused-${name}/service\n/slice/paused-${name}/service/inner\n`);
+  },
+);
 
+// A user achieves that with a file lease, which recent kernels refuse on cgroup files. A read-only mount works anywhere.
+describe('a process whose cgroup refuses its return', () => {
   /** Runs `command PID` as root for a process in the new service `name`, and returns the process's cgroup. */
   async function cgroupAfter(name: string, command: string): Promise<string> {
     const { stdout } = await shell(`${enterService(name)}
       ${AS_USER} sleep 600 </dev/null >/dev/null 2>&1 & pid=$!
-      exec 3< <(exec ${AS_USER} /usr/bin/python3 -c '${leaser}'); leaser=$!; read -u 3
+      mount --bind -o ro $service/cgroup.procs $service/cgroup.procs
       until [ "$(cat /proc/$pid/comm)" = sleep ]; do sleep 0.01; done
       ${command} >&2
       kill -0 $pid && grep -qv ') Z' /proc/$pid/stat && sed -n 's/^0:://p' /proc/$pid/cgroup
-      kill $leaser $pid`);
+      umount $service/cgroup.procs; kill $pid`);
     return stdout;
   }
 
