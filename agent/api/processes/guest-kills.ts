@@ -2,8 +2,9 @@
 // call (native/init/kill-relay.h), and the calling thread waits for the result. The signal takes the path of
 // krgkill, so the target's kernel checks the permission with the caller's credentials.
 import { constants } from 'node:os';
-import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { homeNode, isGuestRangePid, MAX_NODE, type Actor__Output } from '../../../proto';
+import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import type { AgentContext } from '../../context';
 import { passForeignBarrier } from '../../migration/sandbox/tree-barriers';
 import type { DirectSignals } from '../../migration/source/direct-signals';
@@ -13,6 +14,7 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import { readStat } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { accountOf, type Account } from '../../platform/linux/subordinate-ranges';
 import type { KillHandler, ReportedKill } from '../../platform/native/kill-relay';
 import type { Signals } from './signals';
@@ -83,7 +85,7 @@ export class GuestKills {
 
   private async perform(call: ReportedKill, isAwaited: () => boolean): Promise<number | undefined> {
     const { pid, uid, target, signal } = call;
-    const caller = await this.lookupMutex.runExclusive(uid, () => this.findCaller(pid));
+    const caller = await this.lookupMutex.runExclusive(uid, () => this.findCaller(pid, uid));
     const guest = caller && enclosingGuestOf(this.agent, caller)?.record;
     const route = guest && this.routeTo(target, guest);
     if (caller === undefined || guest === undefined || route === undefined) return undefined;
@@ -137,8 +139,8 @@ export class GuestKills {
       await passForeignBarrier(this.agent.peers, originOf(guest), { target: node, uid });
   }
 
-  private async findCaller(pid: number): Promise<NodeProcess | undefined> {
-    await nextTurn();
+  private async findCaller(pid: number, uid: number): Promise<NodeProcess | undefined> {
+    await awaitUserTurn(subordinateOwnerOf(uid) ?? uid);
     this.agent.table.refreshChanged();
     return this.agent.table.byPid(pid);
   }

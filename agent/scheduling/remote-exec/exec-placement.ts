@@ -13,6 +13,7 @@ import {
   type ProgramEstimate,
   type ProgramTimes,
 } from '../../../scheduler/load/program-lifetimes';
+import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { CallerCheck } from '../../migration/trees/caller-check';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
@@ -21,6 +22,7 @@ import { findEnclosingJob } from '../../migration/trees/enclosing-job';
 import type { AgentContext } from '../../context';
 import type { Balancer } from '../balancing/balancer';
 import { Cgroups } from '../../platform/linux/cgroups';
+import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import { ExecMonitor } from '../../platform/native/exec-monitor';
 import { HelperRestarts } from '../../platform/native/helper-restarts';
 
@@ -35,6 +37,7 @@ const RESERVATION_TTL_MS = 5_000; // matches the target's reservation timeout
 const MONITOR_RETRY_DELAY_MS = 600_000;
 const MAX_SENT_RULES = 4_000; // krg-exec-watch stores at most 4096 names
 const MAX_REMEMBERED_PIDS = 4_000;
+const MAX_WAITING_QUERIES = 128; // as many as krg-exec-watch pauses; an abandoned query keeps waiting
 const UNKNOWN_BYTES = 0; // memory use is unknown before the program starts
 
 interface Reservation {
@@ -54,6 +57,7 @@ export class ExecPlacement {
   private readonly restarts: HelperRestarts;
   private monitor: ExecMonitor | undefined;
   private notBeforeMs = 0;
+  private waitingQueries = 0;
 
   constructor(
     private readonly agent: Dependencies,
@@ -164,7 +168,7 @@ export class ExecPlacement {
     if (isKrgrun(pid)) return false; // krgrun has just received a placement for its command
     const verdict = this.programStats.classify(name, workMs, performance.now());
     if (verdict === 'never') this.sendRule(name, false);
-    if (verdict !== 'long' || this.mustStay(pid)) return false;
+    if (verdict !== 'long' || (await this.mustStay(pid))) return false;
     const { cgroups } = this.agent;
     const record = decodeSets(cgroups.recordAt(cgroups.pathOf(pid)));
     const { uid } = readFileCredentials(pid);
@@ -189,8 +193,14 @@ export class ExecPlacement {
     return true;
   }
 
-  private mustStay(outerPid: number): boolean {
+  // Waits for the user's turn, because many queries arrive together, and a user can make each refresh slow.
+  private async mustStay(outerPid: number): Promise<boolean> {
     const { table } = this.agent;
+    if (this.waitingQueries >= MAX_WAITING_QUERIES) return true;
+    const { uid } = readFileCredentials(outerPid);
+    this.waitingQueries++;
+    await awaitUserTurn(subordinateOwnerOf(uid) ?? uid);
+    this.waitingQueries--;
     table.refreshChanged();
     const process = table.byOuterPid(outerPid);
     return (

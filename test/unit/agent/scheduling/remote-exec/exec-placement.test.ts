@@ -31,7 +31,11 @@ test('detects DISTANT_FORK in the effective or inheritable set of a cgroup, unle
  * placement method used. A long-running program is restricted to nodes with compatible CPU features, so that
  * the program can later migrate back to its home node.
  */
-async function placementStrategy(workMs: number, hasMigrated = false): Promise<string> {
+async function placementStrategy(
+  workMs: number,
+  hasMigrated = false,
+  { queryCount = 1, refreshChanged = (): void => undefined } = {},
+): Promise<string> {
   const scratch = scratchDirectory();
   const record = cgroup([{ setName: 'effective', spec: '+DISTANT_FORK' }]);
   const path = join(scratch.path, record);
@@ -48,9 +52,11 @@ async function placementStrategy(workMs: number, hasMigrated = false): Promise<s
         ageMs: hasMigrated ? 100 * workMs : workMs,
       }),
     ),
-    encodeFrame(
-      FRAME.execQuery,
-      encodeControl('ExecQuery', { id: 1, pid: process.pid, name: 'work', cpuMs: 0 }),
+    ...Array.from({ length: queryCount }, (_, id) =>
+      encodeFrame(
+        FRAME.execQuery,
+        encodeControl('ExecQuery', { id, pid: process.pid, name: 'work', cpuMs: 0 }),
+      ),
     ),
   ];
   const monitorScript = `echo ${Buffer.concat(frames).toString('base64')} | base64 -d >&3; cat <&3 >/dev/null`;
@@ -60,7 +66,7 @@ async function placementStrategy(workMs: number, hasMigrated = false): Promise<s
     remoteTrees: { onDeparted: (_pids: readonly number[]): void => undefined },
     nativeDirectory: scratch.path,
     peers: { self: { id: 1 }, otherNodes: [{ id: 2 }], nodes: [] },
-    table: { refreshChanged: () => undefined, byOuterPid: () => undefined },
+    table: { refreshChanged, byOuterPid: () => undefined },
     cgroups: { recordPaths: () => [path], pathOf: () => path, recordAt: () => record },
   };
   let placement: ExecPlacement | undefined;
@@ -94,4 +100,10 @@ test('places a short-lived program on any CPU, and a long-lived one only where i
 
 test('does not take a program for idle because its deputy slept after a migration', async () => {
   expect(await placementStrategy(5000, true)).toBe('any CPU');
+});
+
+test('refreshes the process table for only one of many simultaneous queries at a time', async () => {
+  const refreshChanged = jest.fn();
+  await placementStrategy(60_000, false, { queryCount: 5, refreshChanged });
+  expect(refreshChanged).toHaveBeenCalledTimes(1);
 });
