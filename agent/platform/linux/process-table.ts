@@ -103,8 +103,8 @@ export class ProcessTable {
   /** Since the last repair of the parent links: the PIDs whose process has exited, and those that were read. */
   private readonly endedPids = new Set<number>();
   private readonly rereadPids = new Set<number>();
-  /** The results of `isCriuLauncher` in the current refresh. */
-  private readonly criuLaunchers = new Map<number, boolean>();
+  /** The results of `distanceToHelper` in the current refresh. */
+  private readonly helperDistances = new Map<number, number>();
   private readonly ownNamespace = readProcLink(process.pid, 'ns/pid');
   private guestNamespace: string | undefined;
   private readonly schedstats = new SchedstatReader();
@@ -204,7 +204,7 @@ export class ProcessTable {
   }
 
   private startRefresh(): void {
-    this.criuLaunchers.clear();
+    this.helperDistances.clear();
     this.budget?.startRefresh();
   }
 
@@ -365,7 +365,7 @@ export class ProcessTable {
     if (inGuest && comm === PAUSED_LAUNCH_COMM) return 'guest';
     const program = this.krgProgramOf(exe);
     if (program !== undefined && !USER_OWNED_HELPERS.has(program)) return classifyKrgProgram(program, comm);
-    if (CRIU.test(exe) && this.isCriuLauncher(ppid)) return 'krg';
+    if (CRIU.test(exe) && this.distanceToHelper(ppid) <= MAX_HELPER_DEPTH) return 'krg';
     if (ppid === process.pid && exe === process.execPath) return 'task';
     return inGuest ? 'guest' : 'local';
   }
@@ -377,18 +377,19 @@ export class ProcessTable {
     return isKrgProgram ? KRG_PROGRAM_PATTERN.exec(exe)?.[1] : undefined;
   }
 
-  // Whether a process is a krg helper, or a CRIU process that descends from a krg helper. CRIU forks copies
-  // of itself, hence the recursion. The depth is limited because a user can build an endless chain of
-  // processes named criu. The results are cached, because thousands of such processes can share their ancestors.
-  private isCriuLauncher(outerPid: number, maxDepth = MAX_HELPER_DEPTH): boolean {
-    const cached = this.criuLaunchers.get(outerPid);
+  // Returns 0 for a krg helper, the number of generations for a CRIU process that descends from a helper, and
+  // otherwise Infinity. CRIU forks copies of itself, hence the recursion. A user can build an endless chain of
+  // processes named criu, and give the chain thousands of children, so the depth is limited and results are cached.
+  private distanceToHelper(outerPid: number, maxDepth = MAX_HELPER_DEPTH): number {
+    const cached = this.helperDistances.get(outerPid);
     if (cached !== undefined) return cached;
     const exe = readProcLink(outerPid, 'exe') ?? '';
-    const isLauncher =
-      this.krgProgramOf(exe) !== undefined ||
-      (maxDepth > 0 && CRIU.test(exe) && this.isCriuLauncher(readStat(outerPid)?.ppid ?? 0, maxDepth - 1));
-    this.criuLaunchers.set(outerPid, isLauncher);
-    return isLauncher;
+    let distance = Infinity;
+    if (this.krgProgramOf(exe) !== undefined) distance = 0;
+    else if (maxDepth > 0 && CRIU.test(exe))
+      distance = 1 + this.distanceToHelper(readStat(outerPid)?.ppid ?? 0, maxDepth - 1);
+    this.helperDistances.set(outerPid, distance);
+    return distance;
   }
 
   /**
