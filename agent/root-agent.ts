@@ -49,6 +49,7 @@ import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
 import { loadInterfaceList } from './platform/linux/local-addresses';
 import { IdentificationBudget } from './platform/linux/identification-budget';
+import { RefreshLimit } from './platform/linux/refresh-limit';
 import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
 import { installNodeWorkarounds } from './cluster/rpc/node-workarounds';
 import { loadCertificateFilter } from './platform/native/certificate-filter';
@@ -178,6 +179,7 @@ export async function startRootAgent(
   const reservedPids = await recover(components);
   limitWaitsForExec();
   node.table.budget = new IdentificationBudget(() => performance.now());
+  node.table.refreshLimit = new RefreshLimit(() => performance.now());
   const stopServing = await serve(components, reservedPids, liveConfig, onRemoved, extendStopTimeout);
   return async () => {
     await stopServing();

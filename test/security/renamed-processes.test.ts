@@ -45,6 +45,15 @@ const isStalled = [${ATTACKER}, ${BYSTANDER}].map((uid) => entries.findStalledPr
 nowMs += 60000;
 console.log(JSON.stringify({ first, second, isStalled, later: refresh() }));`;
 
+// The simulated clock makes each refresh take 100 ms.
+const COUNT_REFRESHES = `${PRELUDE}
+let [nowMs, count] = [0, 0];
+table.refreshLimit = new (require(linux + '/refresh-limit').RefreshLimit)(() => nowMs);
+table.budget = { startRefresh: () => ((nowMs += 100), count++), mustPostpone: () => false, charge: (_, read) => read() };
+const countIn = (method, calls) => { count = 0; while (calls-- > 0) table[method](); return count; };
+const counts = [countIn('refreshChanged', 120), countIn('refresh', 1), countIn('refreshAfterFreeze', 1)];
+setImmediate(() => console.log(...counts, countIn('refreshChanged', 1)));`;
+
 type Counts = Record<'attacker' | 'bystander', number>;
 
 let lab: Lab;
@@ -81,4 +90,8 @@ test("postpones the identification of one user's many processes, and treats only
   expect(second.attacker).toBeLessThan(first.attacker + 20);
   expect(later.attacker).toBe(CHILDREN + 18);
   expect([first.bystander, isStalled]).toEqual([1, [true, false]]);
+});
+
+test('limits the refreshes in one turn of the event loop, except after a freeze', async () => {
+  expect(await lab.output('n1', [process.execPath, '-e', COUNT_REFRESHES, ROOT])).toBe('4 0 1 1');
 });

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { readProcLinks, unlessStalled } from './proc/exec-locked-entries';
 import { findOutdatedChildren } from './ancestry';
 import type { IdentificationBudget, Purpose } from './identification-budget';
+import type { RefreshLimit } from './refresh-limit';
 import { isClusterPid, localPid } from '../../../proto/pid';
 import { NumberSet } from '../../../proto/number-set';
 import {
@@ -115,8 +116,9 @@ export class ProcessTable {
   private memoryHolders: ReadonlySet<number> = new Set();
   /** Returns whether a home record of this node lists the PID. The agent sets this function. */
   hasMigrated: (pid: number) => boolean = () => false;
-  /** The agent sets the budget after its recovery, which must see all processes. */
+  /** The agent sets the budget and the limit after its recovery, which must see all processes. */
   budget: IdentificationBudget | undefined;
+  refreshLimit: Pick<RefreshLimit, 'run' | 'reset'> = { run: (refresh) => refresh(), reset: () => undefined };
 
   /**
    * `nativeDirectory` contains krg's helper programs. A program with the same name elsewhere counts as a
@@ -156,8 +158,10 @@ export class ProcessTable {
    * process whose fields are all unchanged keeps the identical object, as in `refreshChanged`.
    */
   refresh(): void {
-    this.list();
-    this.read((old) => isWaitingJob(old) && this.hasNotRun(old));
+    this.refreshLimit.run(() => {
+      this.list();
+      this.read((old) => isWaitingJob(old) && this.hasNotRun(old));
+    });
   }
 
   /**
@@ -170,12 +174,16 @@ export class ProcessTable {
    *
    * Among thousands of processes, the jobs that sleep in the queue take turns, which `refreshForSample` advances.
    * Any process can take the name of such a job, and then have a stale entry for some seconds.
+   *
+   * In an overloaded turn of the event loop, this method and `refresh` keep the turn's latest result (refresh-limit.ts).
    */
   refreshChanged(): void {
     const turns = Math.ceil(this.processes.size / PROCESSES_PER_TURN);
     const turn = this.sampleCount % turns;
-    this.listIfChanged();
-    this.read((old) => (isWaitingJob(old) && old.outerPid % turns !== turn) || this.hasNotRun(old));
+    this.refreshLimit.run(() => {
+      this.listIfChanged();
+      this.read((old) => (isWaitingJob(old) && old.outerPid % turns !== turn) || this.hasNotRun(old));
+    });
   }
 
   /** Refreshes as `refreshChanged` does, for the periodic load sample. */
@@ -185,7 +193,7 @@ export class ProcessTable {
   }
 
   /**
-   * Refreshes as `refreshChanged` does, but always lists /proc again and checks every process. Use after a
+   * Refreshes as `refreshChanged` does, but always runs, lists /proc again, and checks every process. Use after a
    * freeze: fork(2) assigns a PID before the child appears in /proc, so an earlier listing can lack a child
    * although no PID is new.
    */
@@ -398,6 +406,7 @@ export class ProcessTable {
    */
   invalidate(outerPid: number): void {
     this.factsByPid.delete(outerPid); // also forces a reread of the process's entry
+    this.refreshLimit.reset();
   }
 
   /**

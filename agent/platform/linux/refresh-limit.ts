@@ -1,0 +1,30 @@
+// Limits the time that one turn of the event loop spends on refreshes of the process table. Hundreds of requests can
+// resume in the same turn, for example after a shared query, and a user can make each refresh take 100 ms with idle
+// processes. Beyond the limit, the callers share the turn's latest refresh.
+
+// Both limits must be exceeded. The count keeps the refreshes exact on a large node without such a burst.
+const MAX_MS_PER_TURN = 200;
+const MAX_REFRESHES_PER_TURN = 4;
+
+export class RefreshLimit {
+  private spentMs = 0;
+  private count = 0;
+
+  /** `now` returns monotonic milliseconds. */
+  constructor(private readonly now: () => number) {}
+
+  /** Runs `refresh`, unless the current turn has reached the limit. */
+  run(refresh: () => void): void {
+    if (this.count >= MAX_REFRESHES_PER_TURN && this.spentMs >= MAX_MS_PER_TURN) return;
+    if (this.count++ === 0) setImmediate(() => this.reset());
+    const startMs = this.now();
+    refresh();
+    this.spentMs += this.now() - startMs;
+  }
+
+  /** Lets the next refresh run. */
+  reset(): void {
+    this.spentMs = 0;
+    this.count = 0;
+  }
+}
