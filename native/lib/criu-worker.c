@@ -32,9 +32,9 @@ void reset_signals(void) {
 
 /*
  * Returns a placeholder for the socket, which preload/enter-sandbox.c replaces with the socket once CRIU has
- * dropped CAP_SYS_ADMIN. The dynamic linker skips a preloaded library that fails to load, and the user can
- * cause such a failure with prlimit(2). CRIU then gets no request, and so neither reads the user's images nor
- * dumps without the library's checks.
+ * dropped CAP_SYS_ADMIN. The dynamic linker skips a preloaded library that fails to load, and any process
+ * with CRIU's UID can cause such a failure with prlimit(2), even a confined service of root's. CRIU then gets
+ * no request, and so neither dumps nor restores without the library's checks.
  */
 static int withhold_socket(int fd) {
     char number[12];
@@ -55,8 +55,7 @@ void swrk_exec(char *const *command, int fd) {
     char number[12];
     size_t count = 0;
     if (!disable_plugins()) return;
-    const bool needs_library = getenv("KRG_SANDBOX") != NULL || getenv("KRG_PAGE_STREAM") != NULL;
-    if (needs_library && (fd = withhold_socket(fd)) < 0) return;
+    if (getenv("LD_PRELOAD") != NULL && (fd = withhold_socket(fd)) < 0) return;
     while (command[count] != NULL) count++;
     char **arguments = calloc(count + 3, sizeof *arguments);
     if (arguments == NULL) return;

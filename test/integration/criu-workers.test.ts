@@ -46,7 +46,7 @@ function writeFakeCriu(name: string, script: string): string {
   writeFileSync(
     path,
     `#!/bin/bash\n[ "$1" = swrk ] || exit 99\nhear() { dd bs=65536 count=1 <&$fd 2>/dev/null | od -An -v -tx1 | tr -d ' \\n'; echo; }\nsay() { env printf "$1" >&$fd; }\n` +
-      `stage() { say "\\\\010\\\\006\\\\020\\\\001\\\\052\\\\$(printf %03o $((\${#1} + 2)))\\\\012\\\\$(printf %03o \${#1})$1"; }\nfd=$2\ncd ${scratch.path}\n${script}\n`,
+      `stage() { say "\\\\010\\\\006\\\\020\\\\001\\\\052\\\\$(printf %03o $((\${#1} + 2)))\\\\012\\\\$(printf %03o \${#1})$1"; }\nfd=\${KRG_CRIU_SOCKET:-$2}\ncd ${scratch.path}\n${script}\n`,
   );
   chmodSync(path, 0o755);
   return path;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { eventually, untilExecuted } from '../helpers/migration';
-import type { TestProcess } from '../helpers/running';
+import type { CommandResult, TestProcess } from '../helpers/running';
 import { scratchDirectory } from '../helpers/scratch';
 import { sharedLab } from '../helpers/shared-lab';
 
@@ -119,3 +119,20 @@ test("neither the user's CRIU nor the program gets root's environment or files",
   expect(environment).toContain('KRG_CRIU=');
   expect([environment.includes('TOKEN'), resources.includes('/tmp/root-log')]).toEqual([false, false]);
 }, 60_000);
+
+// A service with UID 0 can make the library fail to load, with prlimit(2). The library enforces the rules on links.
+test("root's CRIU restores nothing without krg's preloaded library", async () => {
+  const run = lab.spawn('n1', ['sh', join(scratch.path, 'program')], { cwd: '/' });
+  const [, pid = ''] = await run.waitForOutput(/^me (\d+)/m);
+  await lab.output('n1', ['checkpoint', '--kill', pid]);
+  await run.result();
+  const criu = /command = "(.*)"/.exec(await onNode('cat /run/krg/krg.toml'))?.[1] ?? '';
+  const failpoint = '/run/krg/failpoints/criu-restore';
+  const restart = (): Promise<CommandResult> => lab.exec('n1', ['restart', pid], { stdin: 'one\n' });
+  await onNode(`printf '#!/bin/sh\\nunset LD_PRELOAD\\nexec ${criu} "$@"\\n' >/tmp/bare; chmod 755 /tmp/bare
+    echo KRG_CRIU_COMMAND=/tmp/bare >${failpoint}`);
+  const withoutLibrary = await restart();
+  await onNode(`rm /tmp/bare ${failpoint}`);
+  expect(withoutLibrary).toMatchObject({ code: 1, stdout: '' });
+  expect(await restart()).toMatchObject({ code: 0, stdout: 'got one\n' });
+});

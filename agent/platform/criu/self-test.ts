@@ -50,8 +50,8 @@ export async function runSelfTest(context: SelfTestContext): Promise<string | un
   };
   try {
     await cleanUp(); // an earlier agent may have been killed during its test
+    await checkSandboxHook(context); // first, because CRIU receives its requests through this hook
     await dumpAndRestore(context);
-    await checkSandboxHook(context);
     return undefined;
   } catch (error) {
     return lastLine(error instanceof Error ? error.message : String(error));

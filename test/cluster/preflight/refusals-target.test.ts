@@ -225,19 +225,19 @@ test("refuses when the target's CRIU does not start, is untested, or is older th
 });
 
 test('a node whose CRIU fails the self-test says why, and neither accepts nor sends migrations', async () => {
-  const reason = /failed the self-test: krg-skip.so does not intercept/;
+  const reason = /failed the self-test: krg-ctty.so does not intercept/;
   const admissionOfN2 = async (): Promise<string | undefined> =>
     (JSON.parse(await lab.output('n1', ['krgadm', 'nodes', '--json'])) as { admission: string }[])[1]
       ?.admission;
   await wrapCriu('n2', 'unset LD_PRELOAD'); // behaves like a statically linked CRIU
   fixture = await startFixture(lab, ['bash', '-c', SLEEP_SCRIPT]);
   expect(await targetRefusalOf(lab, fixture.pid)).toMatch(
-    refusalText('criu-self-test-failed', 'krg-skip.so'),
+    refusalText('criu-self-test-failed', 'krg-ctty.so'),
   );
   const sent = await lab.exec('n2', ['sh', '-c', 'sleep 600 & migrate $! n1; kill $!']);
   expect(sent.stderr).toMatch(refusalText('criu-self-test-failed', 'n2 cannot dump'));
   expect((await lab.exec('n2', ['krgadm', 'nodes'])).stderr).toMatch(reason);
-  expect((await lab.exec('n2', ['krgadm', 'doctor'])).stdout).toMatch(/krg-skip.so does not intercept/);
+  expect((await lab.exec('n2', ['krgadm', 'doctor'])).stdout).toMatch(/krg-ctty.so does not intercept/);
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(reason);
   await eventually(admissionOfN2, (admission) => admission === 'no-criu');
   await runCleanups();
