@@ -90,7 +90,11 @@ test('samples a chain of nested processes in linear time', () => {
     return chain.slice(outerPid - 1);
   };
   const agent = { table: { all: () => chain, treeOf }, tasks: { nodeOf: () => undefined } };
-  const capabilities = { on: () => undefined, permissions: () => ({ mayMigrate: false }) };
+  const capabilities = {
+    withCachedRecords: (work: () => unknown) => work(),
+    on: () => undefined,
+    permissions: () => ({ mayMigrate: false }),
+  };
   const candidates = new MigratableProcesses(agent as never, {} as never, capabilities as never, () => []);
   candidates.samples({ usage: new Map() } as never, 0);
   expect(treeSizes).toEqual(Array.from({ length: 32 }, (_none, index) => 32 - index));

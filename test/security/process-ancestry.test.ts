@@ -1,7 +1,9 @@
 // Tests that a user cannot crash the agent through the shape of the process tree. The tests replace the reading
 // of /proc, because a real cycle needs a race with 16,000 forks, and a real chain thousands of processes.
+import { createJobSearch } from '../../agent/migration/trees/enclosing-job';
+import { applyChanges, defaultSets } from '../../proto/capabilities';
 import * as proc from '../../agent/platform/linux/proc/proc';
-import type { ProcessTable } from '../../agent/platform/linux/process-table';
+import type { NodeProcess, ProcessTable } from '../../agent/platform/linux/process-table';
 import { createProcessTable } from '../helpers/process-table';
 
 jest.mock('../../agent/platform/linux/proc/proc'); // every read that is not set up below returns undefined
@@ -35,4 +37,21 @@ test('rereads a chain of 30,000 processes in which each child is listed before i
   const table = tableOf(new Map(Array.from({ length: 30_000 }, (_, index) => [index + 1, index + 2])));
   table.refresh();
   expect(table.all()).toHaveLength(30_000);
+});
+
+test('reads each ancestor once to find the jobs of many leaves below a long chain', () => {
+  const [depth, jobPid] = [1000, 400];
+  const pids = Array.from({ length: 2 * depth }, (_, index) => index + 1);
+  const table = tableOf(new Map(pids.map((pid) => [pid, Math.min(pid - 1, depth)])));
+  const surviving = applyChanges(defaultSets(), [{ setName: 'effective', spec: '+SURVIVE' }]);
+  const sets = jest.fn(({ outerPid }: NodeProcess) =>
+    outerPid === jobPid && surviving.ok ? surviving.value : defaultSets(),
+  );
+  const findJob = createJobSearch(table, { sets });
+  const jobs = table
+    .all()
+    .reverse()
+    .map((process) => findJob(process)?.outerPid);
+  expect(jobs.reverse()).toEqual(pids.map((pid) => (pid > jobPid ? jobPid : undefined)));
+  expect(sets).toHaveBeenCalledTimes(depth);
 });

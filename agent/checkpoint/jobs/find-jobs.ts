@@ -13,6 +13,7 @@ import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
 import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
 import type { CapabilityChanger } from '../../migration/common/operations';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
+import { createAncestorSearch } from '../../platform/linux/ancestor-search';
 import type { AgentContext } from '../../context';
 
 type Dependencies = Pick<AgentContext, 'files' | 'journal' | 'log' | 'peers' | 'remoteTrees' | 'table'>;
@@ -48,7 +49,8 @@ export function findJobs({
     if (sets !== undefined && hasCapability(sets.effective, 'SURVIVE'))
       surviving.set(outerPid, process as NodeProcess);
   }
-  return [...surviving.values()].filter((process) => !hasAncestorIn(table, process, surviving));
+  const findSurviving = createAncestorSearch(table, ({ outerPid }) => surviving.has(outerPid));
+  return [...surviving.values()].filter((process) => findSurviving(process) === undefined);
 }
 
 /**

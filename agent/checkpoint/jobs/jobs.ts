@@ -35,6 +35,7 @@ import { bootTimeMs, startedMs } from '../../platform/linux/proc/clocks';
 import { readBootId } from '../../platform/linux/proc/machine';
 import { readStat, readStatus } from '../../platform/linux/proc/proc';
 import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
+import { createAncestorSearch } from '../../platform/linux/ancestor-search';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { MAX_RESTARTS_AFTER_KILLS } from '../../migration/recovery/failover';
 import type { FrozenTrees } from '../../migration/source/frozen-trees';
@@ -790,19 +791,18 @@ export class Jobs {
     const { files, table } = this.agent;
     table.refresh();
     const sinceMs = timeMs - START_TIME_TOLERANCE_MS;
-    const olderJobs = {
-      has: (pid: number): boolean => {
-        const job = this.jobs.findByRoot(pid, table.byOuterPid(pid)?.stat.startTicks);
-        return job !== undefined && (job.record.firstStartMs ?? 0) < sinceMs;
-      },
+    const isOlderJob = ({ outerPid, stat }: NodeProcess): boolean => {
+      const job = this.jobs.findByRoot(outerPid, stat.startTicks);
+      return job !== undefined && (job.record.firstStartMs ?? 0) < sinceMs;
     };
+    const findOlderJob = createAncestorSearch(table, isOlderJob);
     const newer = table
       .all()
       .filter(
         ({ uid, kind, stat }) =>
           uid === checkpointUid && kind !== 'guest' && startedMs(stat.startTicks) >= sinceMs,
       )
-      .filter((process) => !olderJobs.has(process.outerPid) && !hasAncestorIn(table, process, olderJobs));
+      .filter((process) => !isOlderJob(process) && findOlderJob(process) === undefined);
     return (await files.procMemory.arguments(newer)).some((args) => args.join(' ') === command);
   }
 

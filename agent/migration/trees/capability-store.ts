@@ -75,6 +75,7 @@ interface CapabilityStoreEvents {
 export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   // Start from the clock, so that the cgroup names of an earlier agent are not reused for other processes.
   private serial = Date.now() % 1_000_000_000;
+  private cachedRecords: Map<NodeProcess, string> | undefined;
 
   /**
    * @param nodes returns the IDs of all nodes
@@ -97,7 +98,20 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
 
   /** Returns a process's record in its encoded form, or an empty string if the process has no record. */
   recordNameOf(process: NodeProcess): string {
-    return this.cgroups.recordAt(this.cgroups.pathOf(process.outerPid));
+    const name =
+      this.cachedRecords?.get(process) ?? this.cgroups.recordAt(this.cgroups.pathOf(process.outerPid));
+    this.cachedRecords?.set(process, name);
+    return name;
+  }
+
+  /** Reads each process's cgroup only once during `work`, which must be synchronous and must change no record. */
+  withCachedRecords<T>(work: () => T): T {
+    this.cachedRecords = new Map();
+    try {
+      return work();
+    } finally {
+      this.cachedRecords = undefined;
+    }
   }
 
   sets(process: NodeProcess): CapabilitySets {

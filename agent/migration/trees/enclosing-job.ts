@@ -2,6 +2,7 @@
 // checkpoints periodically and restarts after a failure. A job cannot be checkpointed while some of its
 // processes run on another node, so a job's processes never migrate separately.
 import { hasCapability } from '../../../proto/capabilities';
+import { createAncestorSearch, type AncestorSearch } from '../../platform/linux/ancestor-search';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { CapabilityStore } from './capability-store';
 
@@ -15,15 +16,17 @@ export function findEnclosingJob(
   capabilities: Pick<CapabilityStore, 'sets'>,
   process: NodeProcess,
 ): NodeProcess | undefined {
-  const seen = new Set([process.outerPid]); // PID reuse during the scan can put a cycle into the table
-  for (
-    let ancestor = table.byOuterPid(process.parentOuterPid);
-    ancestor !== undefined;
-    ancestor = table.byOuterPid(ancestor.parentOuterPid)
-  ) {
-    if (ancestor.kind !== process.kind || seen.has(ancestor.outerPid)) return undefined;
-    if (hasCapability(capabilities.sets(ancestor).effective, 'SURVIVE')) return ancestor;
-    seen.add(ancestor.outerPid);
-  }
-  return undefined;
+  return createJobSearch(table, capabilities)(process);
+}
+
+/** Returns a `findEnclosingJob` for many processes, which reads each ancestor's capabilities only once. */
+export function createJobSearch(
+  table: Pick<ProcessTable, 'byOuterPid'>,
+  capabilities: Pick<CapabilityStore, 'sets'>,
+): AncestorSearch {
+  return createAncestorSearch(
+    table,
+    (ancestor) => hasCapability(capabilities.sets(ancestor).effective, 'SURVIVE'),
+    (child, parent) => child.kind === parent.kind,
+  );
 }

@@ -325,7 +325,7 @@ export class ProcessTable {
 
   private factsOf(outerPid: number, stat: ProcStat): ProcessFacts | undefined {
     const [old, nowMs] = [this.cachedFactsOf(outerPid, stat), performance.now()];
-    const hasSameName = old?.comm === stat.comm;
+    const hasSameName = old !== undefined && old.comm === stat.comm;
     const sinceMs = hasSameName && old.kind !== 'deputy' ? old.sinceMs : nowMs;
     if (old?.postponed === undefined && nowMs - sinceMs > RECHECK_PERIOD_MS) return old;
     const purpose = hasSameName ? 'recheck' : 'identify';

@@ -51,6 +51,7 @@ interface CachedAccount {
 
 export class AutoMigration implements AutoMigrationPolicy {
   private readonly verdictCache = new Map<number, CachedVerdict>();
+  private pruneAtSize = 0;
   private readonly accountCache = new Map<string, CachedAccount>();
 
   /**
@@ -78,7 +79,7 @@ export class AutoMigration implements AutoMigrationPolicy {
     const isSameProcess = cached?.startTicks === stat.startTicks && cached.modes === modes;
     const nowMs = performance.now();
     if (isSameProcess && (cached.expiresAtMs > nowMs || this.isMigrating(process))) return cached.mayMigrate;
-    if (cached === undefined) this.pruneExited();
+    if (this.verdictCache.size >= this.pruneAtSize) this.pruneExited();
     const { mayMigrate } = this.evaluate(process);
     this.verdictCache.set(outerPid, {
       startTicks: stat.startTicks,
@@ -137,6 +138,7 @@ export class AutoMigration implements AutoMigrationPolicy {
   private pruneExited(): void {
     for (const outerPid of this.verdictCache.keys())
       if (this.table().byOuterPid(outerPid) === undefined) this.verdictCache.delete(outerPid);
+    this.pruneAtSize = 2 * this.verdictCache.size + 1; // keeps the total time linear
   }
 }
 

@@ -16,7 +16,8 @@ import { isNetworkBound, trafficRate, type Traffic } from '../../../scheduler/lo
 import { formatRate } from '../../../scheduler/state/format';
 import type { RootAgentContext } from '../../root-context';
 import type { CapabilityStore, MigrationPermissions } from '../../migration/trees/capability-store';
-import { findEnclosingJob } from '../../migration/trees/enclosing-job';
+import type { AncestorSearch } from '../../platform/linux/ancestor-search';
+import { createJobSearch } from '../../migration/trees/enclosing-job';
 import { HOME_GPU_REASON } from '../../migration/trees/home-gpu';
 import { isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
@@ -77,6 +78,8 @@ export class MigratableProcesses {
    * sample.
    */
   private readonly incompatibleNodes = new Map<number, readonly number[]>();
+  /** Replaced for each sample. */
+  private findJob: AncestorSearch = () => undefined;
 
   constructor(
     private readonly agent: Dependencies,
@@ -113,6 +116,11 @@ export class MigratableProcesses {
    * monotonic clock.
    */
   samples(load: LoadSample, nowMs: number): ProcessSample[] {
+    return this.capabilities.withCachedRecords(() => this.sampleTrees(load, nowMs));
+  }
+
+  private sampleTrees(load: LoadSample, nowMs: number): ProcessSample[] {
+    this.findJob = createJobSearch(this.agent.table, this.capabilities);
     this.incompatibleNodes.clear();
     const all = this.agent.table.all().filter((process) => !isWaitingJob(process));
     const tooTall = findTallTrees(all);
@@ -259,7 +267,7 @@ export class MigratableProcesses {
   }
 
   private jobBlocker(root: NodeProcess): string | undefined {
-    const job = findEnclosingJob(this.agent.table, this.capabilities, root);
+    const job = this.findJob(root);
     return job && `it is part of job ${job.pid} (${job.stat.comm}) and migrates with the job (SURVIVE)`;
   }
 

@@ -5,7 +5,8 @@ import { hasCapability } from '../../../proto/capabilities';
 import type { NodeSets } from '../../../proto/node-sets';
 import type { AgentContext } from '../../context';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
-import { findEnclosingJob } from '../../migration/trees/enclosing-job';
+import type { AncestorSearch } from '../../platform/linux/ancestor-search';
+import { createJobSearch } from '../../migration/trees/enclosing-job';
 import { isNestedRoot } from '../../migration/trees/nested-trees';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
@@ -52,10 +53,11 @@ export class JobWatch {
     table.refreshChanged();
     const isKnown = ({ pid, stat }: NodeProcess): boolean =>
       this.jobs.get(pid)?.root.stat.startTicks === stat.startTicks;
+    const findJob = createJobSearch(table, this.capabilities);
     const roots = table
       .all()
       .filter((process) =>
-        isFrozen(process.pid) && isKnown(process) ? isAlive(process) : this.isJob(process),
+        isFrozen(process.pid) && isKnown(process) ? isAlive(process) : this.isJob(process, findJob),
       )
       .sort((left, right) => right.stat.rssBytes - left.stat.rssBytes)
       .slice(0, MAX_JOBS)
@@ -75,16 +77,17 @@ export class JobWatch {
   /** Returns whether a process is the root of a job, or would be if it were larger. */
   covers(pid: number): boolean {
     const process = this.agent.table.byPid(pid);
-    return this.jobs.has(pid) || (process !== undefined && this.isJob(process, 0));
+    const findJob = createJobSearch(this.agent.table, this.capabilities);
+    return this.jobs.has(pid) || (process !== undefined && this.isJob(process, findJob, 0));
   }
 
-  private isJob(process: NodeProcess, minBytes = MIN_JOB_BYTES): boolean {
+  private isJob(process: NodeProcess, findJob: AncestorSearch, minBytes = MIN_JOB_BYTES): boolean {
     if (!isAlive(process)) return false;
     if (process.kind === 'guest') return this.isGuestJob(process);
     if (process.stat.rssBytes < minBytes) return false;
     return (
       hasCapability(this.capabilities.sets(process).effective, 'CAN_MIGRATE') &&
-      findEnclosingJob(this.agent.table, this.capabilities, process) === undefined
+      findJob(process) === undefined
     );
   }
 

@@ -19,7 +19,11 @@ test('a krgrun that is launching its command is not a candidate', () => {
   }));
   const treeOf = jest.fn((root: unknown) => [root]);
   const agent = { table: { all: () => processes, treeOf }, tasks: { nodeOf: () => undefined } };
-  const capabilities = { on: () => undefined, permissions: () => ({ mayMigrate: false }) };
+  const capabilities = {
+    withCachedRecords: (work: () => unknown) => work(),
+    on: () => undefined,
+    permissions: () => ({ mayMigrate: false }),
+  };
   const candidates = new MigratableProcesses(agent as never, {} as never, capabilities as never, () => []);
   candidates.samples({ usage: new Map() } as never, 0);
   expect(treeOf.mock.calls).toEqual([[processes[1]]]);
@@ -45,6 +49,7 @@ test.each([
       bandwidth: { average: 1, fixedMigrationCostMs: 1 },
     };
     const capabilities = {
+      withCachedRecords: (work: () => unknown) => work(),
       on: () => undefined,
       permissions: () => ({ mayMigrate: true, nodes }),
       isLocked: () => false,

@@ -53,7 +53,7 @@ async function sendRunRequest(
   const process = {
     pid: PID,
     outerPid: 0,
-    parentOuterPid: 0,
+    parentOuterPid: 2,
     kind: 'local',
     uid: 0,
     stat: { comm: 'krgrun', startTicks: -1 },
@@ -68,7 +68,7 @@ async function sendRunRequest(
     cgroups: { warmUp: () => Promise.resolve() },
     table: {
       refreshChanged: () => undefined,
-      byOuterPid: () => process,
+      byOuterPid: (outerPid: number) => (outerPid === process.parentOuterPid ? undefined : process),
       all: () => [{ ...process, pid: PID + 1, outerPid: 1 }],
     },
   };
