@@ -69,7 +69,7 @@ async function sendRunRequest(
     table: {
       refreshChanged: () => undefined,
       byOuterPid: (outerPid: number) => (outerPid === process.parentOuterPid ? undefined : process),
-      all: () => [{ ...process, pid: PID + 1, outerPid: 1 }],
+      all: () => [{ ...process, pid: PID + 1, outerPid: 1, parentOuterPid: process.outerPid }],
     },
   };
   const capabilities = {
