@@ -54,13 +54,20 @@ export class HandshakeLimiter {
 
   private evictOldestOfBusiestAddress(): void {
     const byAddress = new Map<string | undefined, [string, Socket][]>();
-    for (const [name, socket] of this.sockets)
-      byAddress.set(socket.remoteAddress, [...(byAddress.get(socket.remoteAddress) ?? []), [name, socket]]);
+    for (const [name, socket] of this.sockets) {
+      const source = sourceOf(socket);
+      byAddress.set(source, [...(byAddress.get(source) ?? []), [name, socket]]);
+    }
     const [first] = [...byAddress.values()].reduce((one, other) => (other.length > one.length ? other : one));
     if (first === undefined) return;
     this.sockets.delete(first[0]);
     first[1].destroy();
   }
+}
+
+// As in native/dispatch/router.c, all loopback addresses count as one, because any local user can use them.
+function sourceOf({ remoteAddress }: Socket): string | undefined {
+  return remoteAddress?.replace(/^(::ffff:)?127\..*/, '::1');
 }
 
 function socketKey({ localAddress, remoteAddress, remotePort }: Socket): string {

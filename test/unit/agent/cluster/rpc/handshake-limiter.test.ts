@@ -31,3 +31,12 @@ test('survives an error on an accepted socket that no handler has taken', () => 
   socket.emit('error', new Error('bad record MAC'));
   expect(socket.destroyed).toBe(true);
 });
+
+test("counts all loopback addresses as one, so that a local user cannot evict another node's handshake", () => {
+  const limiter = new HandshakeLimiter(2);
+  const sockets = ['10.0.0.3', '127.0.0.2', '::ffff:127.0.0.3'].map((value) =>
+    Object.defineProperty(new Socket(), 'remoteAddress', { value }),
+  );
+  for (const socket of sockets) limiter.add(socket);
+  expect(sockets.map(({ destroyed }) => destroyed)).toEqual([false, true, false]);
+});

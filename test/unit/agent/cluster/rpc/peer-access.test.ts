@@ -284,20 +284,6 @@ test('evicts idle unauthenticated connections so that nodes can still connect', 
   for (const socket of idleSockets) socket.destroy();
 });
 
-test('evicts the connections of a flooding address, not a slow handshake from another address', async () => {
-  const slow = connect({ port, host: '127.0.0.1', localAddress: '127.0.0.2' }).on('error', () => undefined);
-  await once(slow, 'connect');
-  const flood = Array.from({ length: 100 }, () => connect(port, '127.0.0.1').on('error', () => undefined));
-  await Promise.all(flood.slice(0, 30).map((socket) => once(socket.resume(), 'close')));
-  const secured = secure({
-    socket: slow,
-    ...tlsOptionsOf(await certificateOf(clusterCa, 2)),
-    ...SKIP_SERVER_CHECK,
-  });
-  await once(secured, 'secureConnect');
-  for (const socket of [secured, ...flood]) socket.destroy();
-});
-
 test('rejects a resumed TLS session, because its certificate may have expired', async () => {
   const second = { port, ...tlsOptionsOf(await certificateOf(clusterCa, 2)), ...SKIP_SERVER_CHECK };
   const first = secure(second);
