@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { readLockedFile, readStatusFile } from './exec-locked-entries';
 import { attempt, readLoginUid, readProcLink } from './proc';
+import { pinProcInode, readProcInode } from './process-ref';
 import { readProcFile } from './read-text';
 
 /** The raw texts of files in /proc/PID. `cwd` is the unmodified link target, and can end in " (deleted)". */
@@ -49,6 +50,17 @@ export function readScheduling(
  * namespace resets the bounding set, so the status of such a process shows privileges that the process lacks.
  */
 export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
+  const unpin = pinProcInode(pid);
+  try {
+    const [inode, snapshot] = [readProcInode(pid), readFiles(pid)];
+    // Otherwise the user namespace could be that of a later holder of the PID.
+    return readProcInode(pid) === inode ? snapshot : undefined;
+  } finally {
+    unpin();
+  }
+}
+
+function readFiles(pid: number): ProcessSnapshot | undefined {
   const read = (name: string): string => readProcFile(`/proc/${pid}/${name}`);
   const scheduling = readScheduling(pid);
   if (scheduling === undefined) return undefined;
