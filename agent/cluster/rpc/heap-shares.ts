@@ -32,7 +32,7 @@ const FIELD_WIRE_BYTES = 4; // a tag, and a length or a small number
 
 // Estimates the size of a message's encoding, in which a shared string is repeated.
 function estimateWireBytes(value: unknown): number {
-  if (typeof value === 'string') return FIELD_WIRE_BYTES + value.length;
+  if (typeof value === 'string') return FIELD_WIRE_BYTES + Buffer.byteLength(value);
   if (typeof value !== 'object' || value === null) return FIELD_WIRE_BYTES;
   if (ArrayBuffer.isView(value)) return FIELD_WIRE_BYTES + value.byteLength;
   const parts: readonly unknown[] = Array.isArray(value) ? value : Object.values(value);
