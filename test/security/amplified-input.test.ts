@@ -123,11 +123,7 @@ describe('CRIU images', () => {
       () => changeField(repeated(field, count), 1, () => Buffer.of(7)),
       repeated(filled, count),
     ],
-    [
-      'fields',
-      () => withFields(repeated(field, count), new Map([[1, Buffer.of(7)]])),
-      repeated(filled, count),
-    ],
+    ['fields', () => withFields(repeated(field, count), new Map([[1, 7]])), repeated(Buffer.of(8, 7), count)],
   ])('an edit of many %s keeps no object for each of them', (_label, edit, expected) => {
     const concat = jest.spyOn(Buffer, 'concat');
     expect(edit().equals(expected)).toBe(true);
@@ -214,9 +210,9 @@ test("reads only the first notes of a user's ELF file, and no long build ID", ()
 });
 
 test('stops an edit that multiplies a long value by a repeated field', () => {
-  const edit = (): number =>
-    withFields(repeated(Buffer.of(10, 0), 20_000), new Map([[1, Buffer.alloc(1000)]])).length;
-  expect(edit).toThrow('too large');
+  const [message, value] = [repeated(Buffer.of(10, 0), 20_000), Buffer.alloc(1000)];
+  expect(withFields(message, new Map([[1, value]]))).toHaveLength(1003);
+  expect(() => changeField(message, 1, () => value).length).toThrow('too large');
 });
 
 test("visits each file of a checkpoint once, despite the links between the checkpoint's layers", async () => {
