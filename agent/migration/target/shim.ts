@@ -205,7 +205,7 @@ function planNotifyFilter(
   const calls = {
     reportsKill: isUser && !isConfined && mappedUid === undefined && peers.self.isUntrusted !== true,
     reportsFlock: isUser && hasFiles && readFlockDetection(config.paths.run) === 'filter',
-    guardsMounts: hasFiles && !isConfined, // a tainted tree gets no namespaces
+    guardsMounts: hasFiles && !isConfined, // Landlock denies a tainted tree's mounts
   };
   return killRelay.filterFor(calls, [standInPid(hasStandIn ? ppid : 0), ...processes.map(({ pid }) => pid)]);
 }
