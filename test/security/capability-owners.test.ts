@@ -17,11 +17,17 @@ beforeAll(async () => {
 afterAll(() => lab.stop());
 
 test("does not apply a user's capabilities to a descendant that has become root", async () => {
-  // Like sudo, the shell has the attacker's real UID, and its children can become anybody.
-  const script = `setpriv --reuid=0 krgcapset --pid $$ -d +CAN_MIGRATE,SURVIVE
-    setpriv --reuid=0 sleep 600 & elevated=$!
-    ${setprivFor(ATTACKER).join(' ')} sleep 600 & echo $elevated $!; read -r line; kill $elevated $!`;
-  const shell = lab.spawn('n1', ['setpriv', `--ruid=${ATTACKER}`, 'bash', '-p', '-c', script], { cwd: '/' });
+  // Like sudo, the parent has the attacker's real UID, and its children can become anybody. The first child is root's
+  // from its fork, because the agent would register a job for a child that it saw with the attacker's UID.
+  const script = `
+import os, subprocess, sys
+subprocess.run(["setpriv", "--reuid=0", "krgcapset", "--pid", str(os.getpid()), "-d", "+CAN_MIGRATE,SURVIVE"])
+os.setresuid(0, 0, 0); elevated = subprocess.Popen(["sleep", "600"]); os.setresuid(${ATTACKER}, 0, 0)
+own = subprocess.Popen("${setprivFor(ATTACKER).join(' ')} sleep 600".split())
+print(elevated.pid, own.pid, flush=True); sys.stdin.read(); elevated.kill(); own.kill()`;
+  const shell = lab.spawn('n1', ['setpriv', `--ruid=${ATTACKER}`, '/usr/bin/python3', '-c', script], {
+    cwd: '/',
+  });
   const [, elevated = '', own = ''] = await shell.waitForOutput(/^(\d+) (\d+)$/m);
   const effectiveSetOf = async (pid: string): Promise<string> => {
     await eventually(
