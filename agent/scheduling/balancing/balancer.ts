@@ -37,7 +37,7 @@ type Dependencies = Pick<
 >;
 
 const MAX_SAMPLING_CPU_SHARE = 0.05; // fraction of one CPU
-// The minimum distance between two samples, as a multiple of the first sample's CPU time. Tens of thousands of active
+// The minimum interval between two samples, as a multiple of the earlier sample's CPU time. Tens of thousands of active
 // processes would otherwise keep the main thread busy all the time.
 const MIN_SAMPLE_SPACING = 8;
 
