@@ -27,6 +27,15 @@ export function untilExecuted(comm: string, pid: number | string = '$!'): string
 }
 
 /**
+ * Returns a shell expression for the PID of one half of the shim of a running guest, for use on the guest's node.
+ * Several processes have the shim's command line: its helpers, and for a moment the shim of an aborted attempt.
+ */
+export function shimPidOf(guest: number | string, half: 'monitor' | 'relay'): string {
+  const columns = `ps -C krg-shim-relay --sort=start_time -ww -o ${half === 'relay' ? 'pid' : 'ppid'}=,args=`;
+  return `$(${columns} | awk '$3 == ${guest} { found = $1 } END { print found }')`;
+}
+
+/**
  * Waits until the remote node of a job from n1 has accepted the job's lease, which happens shortly after the job's
  * first checkpoint. If the node fails earlier, the failover takes twice `limits.remote_timeout_s`.
  */

@@ -31,7 +31,7 @@ import {
   parseStatus,
   statusOf,
 } from '../helpers/lone-shim';
-import { eventually, migrateTo, scratchDirectory } from '../helpers/migration';
+import { eventually, migrateTo, scratchDirectory, shimPidOf } from '../helpers/migration';
 import { compileWithNative } from '../helpers/native-fixture';
 import { sharedLab } from '../helpers/shared-lab';
 
@@ -428,11 +428,8 @@ describe('a migrated process', () => {
     await migrateTo(lab, pid, 'n2');
     run.stdin.write('relayed\n');
     await run.waitForOutput(/^relayed$/m);
-    const shimPattern = `'^[^ ]*krg-shim ${pid} '`;
-    // krg-criu-guard has the same command line, so select the relay by name.
-    const relay = `$(pgrep -x krg-shim-relay -P $(pgrep -of ${shimPattern}))`;
-    expect(await statusIn('n2', relay)).toMatchObject(RELAY_STATUS);
-    expect(await statusIn('n2', `$(pgrep -of ${shimPattern})`)).toMatchObject(MONITOR_STATUS);
+    expect(await statusIn('n2', shimPidOf(pid, 'relay'))).toMatchObject(RELAY_STATUS);
+    expect(await statusIn('n2', shimPidOf(pid, 'monitor'))).toMatchObject(MONITOR_STATUS);
     const deputy = await statusIn('n1', pid);
     expect(deputy).toMatchObject({ ...FILTERED, Uid: `${uid} ${uid} ${uid} ${uid}` });
     expect(BigInt(`0x${deputy['CapEff']}`) & ~ROOT_DEPUTY_CAPABILITIES).toBe(0n);

@@ -1,7 +1,7 @@
 // Tests that a job is protected from the moment at which it leaves its home node, although no undo log covers
 // the job's file changes at home. See agent/migration/common/departure-images.ts.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, migrateTo } from '../../helpers/migration';
+import { eventually, migrateTo, shimPidOf } from '../../helpers/migration';
 import { callAgent } from '../../helpers/node-client';
 import { refusalText } from '../../helpers/refusal-matchers';
 import type { TestProcess } from '../../helpers/running';
@@ -77,7 +77,7 @@ test.each([
     await run('n2', 'echo fail > /run/krg/failpoints/source-frozen'); // no checkpoint succeeds on n2
     await migrateTo(lab, pid, 'n2');
     await echo(job, 'remote');
-    await run('n2', `kill -9 $(pgrep -of 'krg-shi[m] ${pid} '); rm /run/krg/failpoints/source-frozen`);
+    await run('n2', `kill -9 ${shimPidOf(pid, 'monitor')}; rm /run/krg/failpoints/source-frozen`);
     await echo(job, 'restarted');
     job.stdin.end();
     expect(await job.result()).toMatchObject({

@@ -1,7 +1,7 @@
 // Tests a job whose lease expires during a migration, when the relay that carries the renewals is down. The
 // shim's freeze must not block CRIU, and the job must not run again without a lease.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, waitForLease } from '../../helpers/migration';
+import { eventually, waitForLease, shimPidOf } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
 
 const TIMEOUT_MS = 90_000;
@@ -65,7 +65,7 @@ test('thaws a job after a rollback only when the shim has enforced the lease aga
   const { job, pid, cgroup, migration } = await expireDuringMigration();
   await run('n2', `cd ${FAILPOINTS}; echo pause > source-frozen; rm source-detaching`);
   await waitFor('n2', `ls ${FAILPOINTS}/source-frozen.reached || :`, `${FAILPOINTS}/source-frozen.reached`);
-  const relay = (await run('n2', `pgrep -nf 'krg-shi[m] ${pid} '`)).trim();
+  const relay = (await run('n2', `echo ${shimPidOf(pid, 'relay')}`)).trim();
   await run('n2', `kill -STOP ${relay}; cd ${FAILPOINTS}; echo fail > source-sent; rm source-frozen`);
   expect((await migration).code).toBe(1);
   expect(await run('n2', `cat ${cgroup}/cgroup.freeze`)).toMatch(/^1/);

@@ -1,7 +1,7 @@
 // Tests jobs (programs that krg checkpoints and restarts after a failure) that run on a remote node. Such a
 // job is checkpointed without migrating, and survives the failure of both the remote node and the home node.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
+import { eventually, migrateTo, locateProcess, shimPidOf } from '../../helpers/migration';
 import { waitUntilConnected } from '../../helpers/node-client';
 import { refusalText } from '../../helpers/refusal-matchers';
 
@@ -10,7 +10,7 @@ let lab: Lab;
 
 const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 
-const killShim = (pid: number): string => `kill -9 $(pgrep -of 'krg-shi[m] ${pid} ')`;
+const killShim = (pid: number): string => `kill -9 ${shimPidOf(pid, 'monitor')}`;
 
 interface Job {
   readonly pid: number;

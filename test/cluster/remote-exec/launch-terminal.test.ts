@@ -1,7 +1,7 @@
 // Tests job control in an interactive bash on a real terminal (tmux), for commands that `krgrun --node`
 // launches on another node.
 import type { Lab } from '../../helpers/lab';
-import { eventually, pidOf, PRINT_NODE, locateProcess } from '../../helpers/migration';
+import { eventually, pidOf, PRINT_NODE, locateProcess, shimPidOf } from '../../helpers/migration';
 import { Terminal } from '../../helpers/tmux';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -64,7 +64,7 @@ test('lets a program read when fg arrives before the home node learns of its bac
     `krgrun --node n2 perl -e 'sleep 1 until -e "${triggerFile}"; $| = 1; print while <STDIN>' &`,
   );
   const pid = await pidOf(lab, 'perl');
-  const shim = await lab.output('n2', ['pgrep', '-of', `^[^ ]*krg-shim ${pid} `]);
+  const shim = await lab.output('n2', ['sh', '-c', `echo ${shimPidOf(pid, 'monitor')}`]);
   const waitForState = (node: string, argv: readonly string[], expected: RegExp): Promise<string> =>
     eventually(
       () => lab.output(node, ['ps', '-o', 'stat=', ...argv]),

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { eventually, migrateTo, pidOf, scratchDirectory } from '../../helpers/migration';
+import { eventually, migrateTo, pidOf, scratchDirectory, shimPidOf } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const MIB = 1 << 20;
@@ -80,7 +80,7 @@ test('blocks the writer and bounds buffering when the reader behind a migrated p
   expect(await settledBytes(writer)).toBeLessThan(4 * MIB);
   (await agents()).forEach((bytes, index) => expect(bytes - (before[index] ?? 0)).toBeLessThan(64 * MIB));
   expect(await residentBytes('n1', pid)).toBeLessThan(MAX_RELAY_BYTES);
-  const shimRelay = await lab.output('n2', ['pgrep', '-nf', `^[^ ]*krg-shim ${pid} `]);
+  const shimRelay = await lab.output('n2', ['sh', '-c', `echo ${shimPidOf(pid, 'relay')}`]);
   expect(await residentBytes('n2', Number(shimRelay))).toBeLessThan(MAX_RELAY_BYTES);
   writeFileSync(`${filePrefix}.go`, '');
   const expected = createHash('md5')
@@ -103,7 +103,7 @@ test('uses no CPU on the remote node for a terminal that nobody reads', async ()
   await migrateTo(lab, pid, 'n2');
   // Takes two samples, one second apart, of the I/O counters of yes and the CPU ticks of its shim's relay (the
   // process that relays the terminal on n2).
-  const sampleScript = `look() { cat /proc/$(pgrep -x yes)/io | md5sum; awk '{print $14 + $15}' /proc/$(pgrep -nf '^[^ ]*krg-shim ${pid} ')/stat; }; look; sleep 1; look`;
+  const sampleScript = `look() { cat /proc/$(pgrep -x yes)/io | md5sum; awk '{print $14 + $15}' /proc/${shimPidOf(pid, 'relay')}/stat; }; look; sleep 1; look`;
   const [, from, , to] = await eventually(
     async () => (await lab.output('n2', ['bash', '-c', sampleScript])).split('\n'),
     ([before, , after]) => before === after, // yes is blocked, so all buffers are full
