@@ -6,9 +6,11 @@
 #include <err.h>
 #include <errno.h>
 #include <linux/filter.h>
+#include <linux/netlink.h>
 #include <sched.h>
 #include <seccomp.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -29,13 +31,28 @@ static void check(int result, const char *subject) {
     if (result != 0) errx(1, "libseccomp fails with error %d for %s", -result, subject);
 }
 
-/* Leaves `call` only the Unix, IP and netlink address families. */
+/*
+ * statmount(2), listmount(2) and listns(2), which show the owner of a user namespace the mounts and
+ * namespaces in it. libseccomp 2.5 does not know these calls. Their numbers are the same in x86-64 and i386.
+ */
+static const unsigned NAMESPACE_QUERIES[] = {457, 458, 470};
+
+/*
+ * Leaves `call` only Unix and IP sockets, and the netlink protocol that CRIU needs for a dump.
+ *
+ * A process can always create user and network namespaces, because CRIU needs clone3(2), whose flags a filter
+ * cannot read. Other netlink protocols would let the process move an interface from there into the network
+ * namespace of any PID. The kernel allows that if the user owns the namespace, and does not ask Landlock.
+ */
 static void deny_other_families(scmp_filter_ctx filter, int call) {
     const uint32_t deny = SCMP_ACT_ERRNO(ENOSYS);
     for (unsigned family = AF_INET + 1; family < AF_NETLINK; family++)
         if (family != AF_INET6)
             check(seccomp_rule_add(filter, deny, call, 1, SCMP_A0(SCMP_CMP_EQ, family)), "socket");
     check(seccomp_rule_add(filter, deny, call, 1, SCMP_A0(SCMP_CMP_GT, AF_NETLINK)), "socket");
+    check(seccomp_rule_add(filter, deny, call, 2, SCMP_A0(SCMP_CMP_EQ, AF_NETLINK),
+                           SCMP_A2(SCMP_CMP_NE, NETLINK_SOCK_DIAG)),
+          "socket");
 }
 
 /*
@@ -65,13 +82,33 @@ static void deny_user_namespaces(scmp_filter_ctx filter) {
           "setns");
 }
 
-/* Prints the array `name`: a filter that makes `calls` fail with ENOSYS in the x86-64, i386 and x32 ABIs. */
+static void print_instruction(struct sock_filter instruction) {
+    printf("    {%#x, %u, %u, %#x},\n", instruction.code, instruction.jt, instruction.jf, instruction.k);
+}
+
+/* Prints instructions that precede libseccomp's, whose jumps are all relative. */
+static void deny_namespace_queries(void) {
+    print_instruction(
+        (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)));
+    for (size_t i = 0; i < sizeof NAMESPACE_QUERIES / sizeof *NAMESPACE_QUERIES; i++) {
+        print_instruction(
+            (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, NAMESPACE_QUERIES[i], 0, 1));
+        print_instruction((struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SCMP_ACT_ERRNO(ENOSYS)));
+    }
+}
+
+/*
+ * Prints the array `name`: a filter that makes `calls` fail with ENOSYS in the x86-64, i386 and x32 ABIs. The
+ * confinement denies x32 as a whole, because libseccomp compares only 32 of an x32 argument's 64 bits.
+ */
 static void print_filter(const char *name, const char *const *calls, bool is_confinement) {
     struct sock_filter instruction;
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
     int file = memfd_create(name, 0);
     check(seccomp_arch_add(filter, SCMP_ARCH_X86), "i386");
-    check(seccomp_arch_add(filter, SCMP_ARCH_X32), "x32");
+    if (is_confinement)
+        check(seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_ERRNO(ENOSYS)), "x32");
+    else check(seccomp_arch_add(filter, SCMP_ARCH_X32), "x32");
     for (; *calls != NULL; calls++)
         check(seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS), seccomp_syscall_resolve_name(*calls), 0),
               *calls);
@@ -79,8 +116,9 @@ static void print_filter(const char *name, const char *const *calls, bool is_con
     if (is_confinement) deny_user_namespaces(filter);
     check(seccomp_export_bpf(filter, file), name);
     printf("static const struct sock_filter %s[] = {\n", name);
+    if (is_confinement) deny_namespace_queries();
     for (lseek(file, 0, SEEK_SET); read(file, &instruction, sizeof instruction) == sizeof instruction;)
-        printf("    {%#x, %u, %u, %#x},\n", instruction.code, instruction.jt, instruction.jf, instruction.k);
+        print_instruction(instruction);
     puts("};");
 }
 

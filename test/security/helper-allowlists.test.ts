@@ -108,12 +108,12 @@ test("krgrun's filter and the filter for tainted processes deny exactly their ca
   const sources = [join(__dirname, '../fixtures/denied-calls.c'), '-I', NATIVE_DIRECTORY];
   execFileSync('gcc', ['-o', program, ...sources]);
   const common = '425 426 427 444 445 446';
-  const confined = '425 426 427 430 444 445 446';
+  const confined = '425 426 427 430 444 445 446 457 458 470';
   expect(execFileSync(program, { encoding: 'utf8' }).trim().split('\n')).toEqual([
     ...[`x86-64 ${common}`, `x32 ${common}`, `i386 ${common}`],
     ...[
       `x86-64 248 249 250 304 308 ${confined}`,
-      `x32 248 249 250 304 308 ${confined}`,
+      `x32 ${[...Array(1024).keys()].join(' ')}`,
       `i386 286 287 288 342 346 ${confined}`,
     ],
   ]);

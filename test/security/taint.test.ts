@@ -1,12 +1,13 @@
 // Tests the model for untrusted nodes: nothing runs there without an opt-in, a tree that has run there stays
 // confined on every node, and the home node enforces locks and node sets. n1 is the home node, n2 is a
 // compromised untrusted node, and n3 is another trusted node.
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatRefusal } from '../../proto/errors';
 import { ATTACKER as ANNA, asUser, setprivFor, startAsUser } from '../helpers/attacker';
 import { HostileAgent } from '../helpers/hostile-agent';
 import { startLab, type Lab } from '../helpers/lab';
-import { eventually, locateProcess, migrateTo, tryMigrate } from '../helpers/migration';
+import { eventually, locateProcess, migrateTo, tryMigrate, untilExecuted } from '../helpers/migration';
 import { waitUntilConnected } from '../helpers/node-client';
 import { nodeStates } from '../helpers/node-states';
 import { refusalText } from '../helpers/refusal-matchers';
@@ -17,6 +18,7 @@ import { HOLD_GHOSTS, watchForGhosts } from '../helpers/ghosts';
 import { joinNode } from '../helpers/join-command';
 
 const SHELL_LOOP = 'echo pid $$; while read -r line; do eval "$line"; done 2>&1';
+const PLANT_VETH = join(__dirname, '../fixtures/plant-veth.py');
 const COMMAND_TIMEOUT_MS = 60_000; // a command may have to load gcc and Python through homefs
 let lab: Lab;
 let hostile: HostileAgent;
@@ -440,6 +442,18 @@ print('pid', os.getpid()); time.sleep(600)`;
   expect(await migrationOutcome(pid, 'n2')).toMatch(refused);
 }, 90_000);
 
+test('sends no tree with a netlink socket to an untrusted node, from which the tree could not return', async () => {
+  const script = `import os, socket, time
+s = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW); s.bind((0, 0))
+print('pid', os.getpid()); time.sleep(600)`;
+  const command = `cd /srv/anna/job; exec krgrun --home --allow-untrusted python3 -uc "${script}"`;
+  const program = startAsUser(lab, 'n1', command);
+  started.push(program);
+  const pid = Number((await program.waitForOutput(/^pid (\d+)/m))[1]);
+  expect(await migrationOutcome(pid, 'n2')).toMatch(refusalText('socket-not-migratable', 'a netlink socket'));
+  expect(await migrationOutcome(pid, 'n3')).toBe('migrated');
+}, 90_000);
+
 describe('while an untrusted node delays a migration', () => {
   /** Migrates the shell to n2, which withholds its reply to `method` until `change` has finished. */
   async function outcomeAfter(
@@ -586,6 +600,19 @@ describe('a tainted tree at home', () => {
       .join('; ');
     expect((await neighbor.run(script)).split('\n')).toEqual(Object.keys(attempts));
     expect(await (await startTainted()).run(script)).toBe('');
+  }, 120_000);
+
+  test("cannot connect itself to the private network of the user's other guest", async () => {
+    const neighbor = await startShell('krgrun --node n3', '/srv/anna/other');
+    await migrateTo(lab, neighbor.pid, 'n1');
+    const container = await neighbor.run(`unshare -rn sleep 600 & ${untilExecuted('sleep')}; echo $!`);
+    const attack = `echo ${readFileSync(PLANT_VETH, 'base64')} | base64 -d | ${PYTHON} - ${container}`;
+    try {
+      expect(await (await startTainted()).run(attack)).toMatch(/Function not implemented/);
+      expect(await neighbor.run(attack)).toBe('planted');
+    } finally {
+      await neighbor.run(`kill ${container}`);
+    }
   }, 120_000);
 
   // Runs `attack` before each dump on n1 during `action`, with the privileges of CRIU.

@@ -187,6 +187,8 @@ export interface PreflightContext {
   readonly isServed?: boolean;
   /** True if the tree will have the home node's network on the target. */
   readonly keepsNetwork?: boolean;
+  /** True if the tree is tainted, or its target is an untrusted node. */
+  readonly isTainted?: boolean;
   /**
    * True for a checkpoint, which leaves the tree on its node. A user's lock against migration is then
    * ignored.
@@ -657,11 +659,12 @@ interface HomeSocketSet {
 
 // Finds the sockets that the tree keeps on any target through the network proxy. Each socket is listed once,
 // since any other holder must also belong to the tree. Netlink sockets are accepted too: they only query the
-// kernel about the network, which looks the same on every node.
+// kernel about the network, which looks the same on every node. The seccomp filter of a tainted tree would keep
+// CRIU from restoring a netlink socket.
 function findHomeSockets(
   [root]: readonly NodeProcess[],
   descriptors: readonly ProcessFd[],
-  { index, keepsNetwork, isInSandbox }: PreflightContext,
+  { index, keepsNetwork, isInSandbox, isTainted }: PreflightContext,
   services: readonly HomeSocket[],
 ): HomeSocketSet {
   const open = descriptors.filter(({ fd }) => isSocket(fd));
@@ -687,7 +690,7 @@ function findHomeSockets(
     ];
   });
   const netlink = [...socketsByInode.keys()].filter(
-    (inode) => descriptions.get(inode) === NETLINK_DESCRIPTION,
+    (inode) => isTainted !== true && descriptions.get(inode) === NETLINK_DESCRIPTION,
   );
   return {
     inodes: new Set([...[...found, ...services].map(({ inode }) => inode), ...netlink]),

@@ -122,7 +122,7 @@ export function outsiderOf(
   agent: Pick<AgentContext, 'cgroups' | 'guests'>,
   root: NodeProcess,
 ): string | undefined {
-  return isTainted(agent, root) || isMappedId(root.uid)
+  return isInConfinedSandbox(agent, root) || isMappedId(root.uid)
     ? undefined
     : credentialsIn(readStatusText(root.outerPid));
 }
@@ -138,7 +138,7 @@ export async function foreignFilterReason(
 ): Promise<Refusal | undefined> {
   const notifyFilters = notifyFiltersOf(agent, root);
   const filtered = processes.filter(({ outerPid }) => countFilters(readStatusText(outerPid)) > notifyFilters);
-  if (filtered.length === 0 || isTainted(agent, root)) return undefined;
+  if (filtered.length === 0 || isInConfinedSandbox(agent, root)) return undefined;
   const found = await probeConfinement(
     agent.nativeDirectory,
     { outerPid: root.outerPid, startTicks: root.stat.startTicks },
@@ -153,7 +153,7 @@ export async function foreignFilterReason(
     : refusal('seccomp-filter', { pid: root.pid });
 }
 
-function isTainted(agent: Pick<AgentContext, 'cgroups' | 'guests'>, root: NodeProcess): boolean {
+function isInConfinedSandbox(agent: Pick<AgentContext, 'cgroups' | 'guests'>, root: NodeProcess): boolean {
   return root.kind === 'guest' && enclosingGuestOf(agent, root)?.record.sandbox?.isConfined === true;
 }
 

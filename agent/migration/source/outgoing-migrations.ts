@@ -40,7 +40,7 @@ import {
 } from '../common/choose-mode';
 import { pagesId } from '../../platform/native/native-link';
 import { endGuestProcess } from '../trees/end-process';
-import { countNotifyFilters, isTreeRoot, guestRootedAt } from '../trees/nested-trees';
+import { countNotifyFilters, isTreeRoot, isTainted } from '../trees/nested-trees';
 import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import { checkAffinity } from '../preflight/node-affinity';
 import type { DirectSignals } from './direct-signals';
@@ -389,6 +389,7 @@ export class OutgoingMigrations {
       ignoresLock: transferableLockFilter(lockServer),
       isServed: files !== null,
       keepsNetwork: homeNetwork,
+      ...(this.wouldTaint(candidate) ? { isTainted: true } : {}),
     });
     const obstacle = this.findObstacle(tree, candidate, facts);
     if (obstacle !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, obstacle));
@@ -530,8 +531,9 @@ export class OutgoingMigrations {
   // target can delay the freeze until the tree has a local connection, or a process without the opt-in.
   private findObstacle(frozen: FrozenTree, candidate: OwnedCandidate, facts: TreeFacts): Refusal | undefined {
     // The preflight before the freeze has found no such socket. The next attempt either offers the target the
-    // home node's network, or refuses before the freeze.
-    if (facts.reason?.code === 'socket-not-migratable') return refusal('socket-just-opened');
+    // home node's network, or refuses before the freeze. That preflight does not know whether the tree would be tainted.
+    if (facts.reason?.code === 'socket-not-migratable' && !this.wouldTaint(candidate))
+      return refusal('socket-just-opened');
     const reason =
       facts.reason ??
       (candidate.force ? undefined : this.treeInspector.whyUnsafe(candidate.root, facts)) ??
@@ -564,10 +566,7 @@ export class OutgoingMigrations {
 
   // False for a tree that is tainted already, for which only the home record counts.
   private wouldTaint({ root, target }: OwnedCandidate): boolean {
-    const { peers } = this.agent;
-    const isTainted =
-      peers.self.isUntrusted === true || guestRootedAt(this.agent, root)?.record.sandbox?.isConfined === true;
-    return !isTainted && !peers.isTrusted(target);
+    return !isTainted(this.agent, root) && !this.agent.peers.isTrusted(target);
   }
 
   // A tree that another program has frozen in the meantime must not start running on another node.

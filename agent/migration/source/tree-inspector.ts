@@ -46,7 +46,13 @@ import {
 import { mappingLockReason } from './mapping-locks';
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
-import { countNotifyFilters, enclosingGuestOf, isNestedRoot, guestRootedAt } from '../trees/nested-trees';
+import {
+  countNotifyFilters,
+  enclosingGuestOf,
+  isNestedRoot,
+  isTainted,
+  guestRootedAt,
+} from '../trees/nested-trees';
 import {
   foreignSandboxOf,
   hasHomeFiles,
@@ -112,7 +118,7 @@ const NOBODY_UID = 65_534; // Fallback for a process whose UID cannot be read. M
 
 /** What is known about the tree's destination. See `PreflightContext` for the fields. */
 type FactsOptions = Partial<
-  Pick<PreflightContext, 'index' | 'ignoresLock' | 'isServed' | 'keepsNetwork' | 'isCheckpoint'>
+  Pick<PreflightContext, 'index' | 'ignoresLock' | 'isServed' | 'keepsNetwork' | 'isTainted' | 'isCheckpoint'>
 >;
 
 interface QuickCheckResult extends Pick<TreeFacts, 'reason' | 'socketBytes'> {
@@ -375,6 +381,7 @@ export class TreeInspector {
       record: (process) => decodeSets(this.capabilityName(root.pid, process)),
       notifyFilters: countNotifyFilters(this.agent, root.outerPid),
       ...this.networkOptionsFor(root),
+      isTainted: isTainted(this.agent, root),
       returnedStartTimeMs: this.returnedStartTimeMs(root),
       ...options,
       nodeName: (pid) => this.agent.remoteTrees.nodeNameOf(pid),
