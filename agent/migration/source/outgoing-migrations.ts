@@ -527,15 +527,19 @@ export class OutgoingMigrations {
     await storePathOwners(directory, await findPathOwners(this.agent, facts.user, reopenedPaths(directory)));
   }
 
+  // If a socket is the reason, the preflight before the freeze has not found that socket. The next attempt either
+  // offers the target the home node's network, or refuses before the freeze. That earlier preflight does not know
+  // the target, and so cannot apply the stricter rules for a tree that would be tainted.
+  private frozenPreflightReason(candidate: OwnedCandidate, { reason }: TreeFacts): Refusal | undefined {
+    const isNewSocket = reason?.code === 'socket-not-migratable' && !this.wouldTaint(candidate);
+    return isNewSocket ? refusal('socket-just-opened') : reason;
+  }
+
   // Repeats the home node's checks for the frozen tree, before any memory or socket is handed over. An untrusted
   // target can delay the freeze until the tree has a local connection, or a process without the opt-in.
   private findObstacle(frozen: FrozenTree, candidate: OwnedCandidate, facts: TreeFacts): Refusal | undefined {
-    // The preflight before the freeze has found no such socket. The next attempt either offers the target the
-    // home node's network, or refuses before the freeze. That preflight does not know whether the tree would be tainted.
-    if (facts.reason?.code === 'socket-not-migratable' && !this.wouldTaint(candidate))
-      return refusal('socket-just-opened');
     const reason =
-      facts.reason ??
+      this.frozenPreflightReason(candidate, facts) ??
       (candidate.force ? undefined : this.treeInspector.whyUnsafe(candidate.root, facts)) ??
       dumpOwnerReason(frozen, toOwner(withHomeIds(this.agent.config, facts.user)), candidate.owner) ??
       (candidate.needsPermission && frozen.record.isOriginal
