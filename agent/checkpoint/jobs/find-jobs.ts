@@ -64,19 +64,13 @@ function mayGrantSurvive(cgroup: string): boolean {
   return hasCapability(effective | (inheritableEffective & inheritablePermitted), 'SURVIVE');
 }
 
-/** Returns whether one of the process's ancestors is among `outerPids`. */
-export function hasAncestorIn(
+// Returns a test for processes that are part of a job. Do not keep the test across refreshes of the table.
+function createJobMemberTest(
   table: AgentContext['table'],
-  process: NodeProcess,
-  outerPids: { has(outerPid: number): boolean },
-): boolean {
-  for (
-    let current: NodeProcess | undefined = process;
-    current !== undefined;
-    current = table.byOuterPid(current.parentOuterPid)
-  )
-    if (outerPids.has(current.parentOuterPid)) return true;
-  return false;
+  jobs: { has(pid: number): boolean },
+): (process: NodeProcess) => boolean {
+  const findJobAbove = createAncestorSearch(table, ({ outerPid }) => jobs.has(outerPid));
+  return (process) => jobs.has(process.pid) || findJobAbove(process) !== undefined;
 }
 
 /**
@@ -113,8 +107,8 @@ export class LongRunningJobDetector {
     const index = new DescriptorIndex(this.agent);
     const isLongRunning = ({ pid, kind, stat }: NodeProcess): boolean =>
       kind === 'local' && stat.cpuTicks * TICK_MS >= afterMs && (this.recheckAtMs.get(pid) ?? 0) <= nowMs;
-    for (const process of table.all().filter(isLongRunning)) {
-      if (jobs.has(process.pid) || hasAncestorIn(table, process, jobs)) continue;
+    const isInJob = createJobMemberTest(table, jobs);
+    for (const process of table.all().filter((other) => isLongRunning(other) && !isInJob(other))) {
       this.recheckAtMs.set(process.pid, nowMs + RECHECK_INTERVAL_MS);
       await this.grantSurvive(process, index);
     }
@@ -134,9 +128,10 @@ export class LongRunningJobDetector {
   // whole tree becomes one job.
   private async scanRemote(afterMs: number, jobs: { has(pid: number): boolean }): Promise<void> {
     const { remoteTrees, peers, table } = this.agent;
+    const isInJob = createJobMemberTest(table, jobs);
     const trees = remoteTrees.all().flatMap(({ record }) => {
       const deputy = table.byOuterPid(record.pid);
-      return deputy === undefined || jobs.has(record.pid) || hasAncestorIn(table, deputy, jobs) ? [] : record;
+      return deputy === undefined || jobs.has(record.pid) || isInJob(deputy) ? [] : record;
     });
     const scanNode = async (node: number): Promise<void> => {
       const treesOnNode = trees.filter((tree) => tree.node === node);

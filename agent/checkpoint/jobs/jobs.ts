@@ -55,7 +55,7 @@ import {
   wasStreamHolderKilled,
   type JobFiles,
 } from './auto-restart';
-import { findJobs, hasAncestorIn, LongRunningJobDetector } from './find-jobs';
+import { findJobs, LongRunningJobDetector } from './find-jobs';
 import { HomeKillDetector } from './home-kills';
 import { JobStore, type JobRecord, type LossRecord } from './job-store';
 import { JobTable } from './job-table';
@@ -413,11 +413,13 @@ export class Jobs {
     return this.jobs
       .allWithPid(process.pid)
       .filter(awaitsRestart)
-      .some(({ record }) =>
-        hasAncestorIn(table, process, {
-          has: (outerPid) => isRestorerOf(outerPid, config.paths.run, record),
-        }),
-      );
+      .some(({ record }) => {
+        const isRestorerChild = ({ parentOuterPid }: NodeProcess): boolean =>
+          isRestorerOf(parentOuterPid, config.paths.run, record);
+        return (
+          isRestorerChild(process) || createAncestorSearch(table, isRestorerChild)(process) !== undefined
+        );
+      });
   }
 
   private intervalMs({ costMs }: JobRecord): number {
