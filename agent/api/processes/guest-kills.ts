@@ -14,7 +14,7 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import { readStat } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import { accountOf, type Account } from '../../platform/linux/subordinate-ranges';
 import type { KillHandler, ReportedKill } from '../../platform/native/kill-relay';
 import type { Signals } from './signals';
@@ -140,7 +140,7 @@ export class GuestKills {
   }
 
   private async findCaller(pid: number, uid: number): Promise<NodeProcess | undefined> {
-    await awaitUserTurn(subordinateOwnerOf(uid) ?? uid);
+    await awaitUserTurn(chargedUidOf(uid));
     this.agent.table.refreshChanged();
     return this.agent.table.byPid(pid);
   }

@@ -24,7 +24,7 @@ import type { Workstation } from '../../scheduling/workstation/workstation';
 import { guardCaller } from './caller-guard';
 import { guardRootOnly, refusedCalls } from './local-authorization';
 import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
-import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import { RequestBudget } from '../../cluster/rpc/request-budget';
 import { guardMessages } from '../../cluster/rpc/message-validation';
 import type { AdminRequests } from '../../cluster/membership/admin-requests';
@@ -114,7 +114,7 @@ function handlers(
   };
   const unlessAmbiguous = async <Reply>(pid: number, act: () => Promise<Reply>) => {
     const ambiguity = await pidHolders.whyAmbiguous(pid);
-    await awaitUserTurn(subordinateOwnerOf(caller.uid) ?? caller.uid); // many calls can share the query
+    await awaitUserTurn(chargedUidOf(caller.uid)); // many calls can share the query
     return ambiguity === undefined ? act() : { refusal: toRefusalMessage(ambiguity) };
   };
   return {

@@ -10,7 +10,7 @@ import { TimeSlice } from '../../platform/daemon/time-slice';
 import { TooLargeForMainThread } from '../../platform/daemon/worker-jobs';
 import { WorkerPool } from '../../platform/daemon/worker-pool';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import { isKnownLandlocked } from '../../platform/native/confinement-probe';
 import { relayQuery } from '../../platform/native/relayed-files';
 import {
@@ -102,7 +102,7 @@ async function gatherFactsAnywhere(
     if (!(error instanceof TooLargeForMainThread)) throw error;
   }
   onLarge?.();
-  const result = await workers.run(subordinateOwnerOf(root.uid) ?? root.uid, {
+  const result = await workers.run(chargedUidOf(root.uid), {
     build: () => buildJob(root, context, channelKeys),
     calls: callsOf(context),
   });

@@ -4,7 +4,7 @@ import { textOf } from '../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import type { UserFiles } from '../../platform/native/user-files';
 
 // About 45,000 sockets. The limit bounds the time that one user can add to the downtime of other users' trees.
@@ -21,7 +21,7 @@ export class LongDescriptorLists {
    * exited process is empty. A newline in a path appears as a question mark.
    */
   async read(process: NodeProcess): Promise<Pick<ProcFd, 'fd' | 'link'>[] | Refusal> {
-    const user = subordinateOwnerOf(process.uid) ?? process.uid;
+    const user = chargedUidOf(process.uid);
     const usedBytes = this.bytesByUser.get(user) ?? 0;
     const maxBytes = MAX_USER_BYTES - usedBytes;
     if (maxBytes <= 0) return refusal('too-much-to-inspect');

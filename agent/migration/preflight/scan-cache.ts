@@ -2,7 +2,7 @@
 // thousands of descriptors and mappings at almost no cost, so the cache limits the memory for each user.
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 
 const MAX_USER_BYTES = 32 << 20;
 const MAX_TOTAL_BYTES = 64 << 20;
@@ -36,7 +36,7 @@ export class ScanCache<Item> {
   /** Returns false, and stores nothing, if the items exceed the user's share of the cache. */
   set(process: NodeProcess, items: readonly Item[]): boolean {
     this.delete(process);
-    const user = subordinateOwnerOf(process.uid) ?? process.uid;
+    const user = chargedUidOf(process.uid);
     const bytes = items.reduce(
       (sum, item) => sum + ITEM_OVERHEAD_BYTES + BYTES_PER_CHARACTER * this.textOf(item).length,
       0,

@@ -18,7 +18,7 @@ import {
 } from '../../platform/linux/proc/confinement';
 import { readStatus } from '../../platform/linux/proc/proc';
 import { readStartTicksOf } from '../../platform/linux/proc/process-ref';
-import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+import { chargedUidOf, subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
 import {
   createCgroupProbe,
   probeConfinement,
@@ -104,7 +104,7 @@ export class CallerCheck {
 
   // Only the real root is exempt from the limits per user.
   private limitsUidOf({ uid, pid }: Peer): number {
-    if (uid !== 0 || pid === 0) return subordinateOwnerOf(uid) ?? uid;
+    if (uid !== 0 || pid === 0) return chargedUidOf(uid);
     const context = readSecurityContext(pid);
     return context !== undefined && hasAgentCapabilities(context, this.own) ? uid : NOBODY;
   }
@@ -122,7 +122,7 @@ export class CallerCheck {
       this.whyVisiblyConfined(peer, context, access) ??
       (await this.whyLabeled(peer)) ??
       (await this.probe(peer, context, access));
-    await awaitUserTurn(subordinateOwnerOf(peer.uid) ?? peer.uid);
+    await awaitUserTurn(chargedUidOf(peer.uid));
     // Checked last, because only then has the PID denoted the same process throughout.
     return readStartTicksOf(pid, procInode) === startTicks ? reason : exited();
   }

@@ -34,6 +34,11 @@ export function subordinateOwnerOf(uid: number): number | undefined {
   return rangeOf(uid, ranges) && findSubordinateOwner(uid, ranges, userNames());
 }
 
+/** Returns the UID against whose budgets and limits the work for `uid` counts. */
+export function chargedUidOf(uid: number): number {
+  return subordinateOwnerOf(uid) ?? uid;
+}
+
 /**
  * Returns a refusal if one of the groups is a subordinate GID without a name. Such a GID belongs to another
  * user on other nodes, and no name reveals the difference.

@@ -29,7 +29,7 @@ import { attempt, readFileCredentials, readStat, type ProcFd } from '../linux/pr
 import { readThreadTimes } from '../linux/proc/threads';
 import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
-import { subordinateOwnerOf } from '../linux/subordinate-ids';
+import { chargedUidOf } from '../linux/subordinate-ids';
 import { refSuffix, type ProcessRef } from '../linux/proc/process-ref';
 import { readProcFile, unlessOutOfDescriptors } from '../linux/proc/read-text';
 
@@ -429,7 +429,7 @@ export class UserFiles {
    *   leave the helper stuck, because the query reads only kernel state or runs in a child process.
    */
   async exchange(frame: Buffer, uid: number, timeoutMs: number): Promise<Buffer[]> {
-    if (this.stuck.size >= MAX_STUCK_HELPERS && this.countStuck(accountOf(uid)) >= MAX_STUCK_HELPERS)
+    if (this.stuck.size >= MAX_STUCK_HELPERS && this.countStuck(chargedUidOf(uid)) >= MAX_STUCK_HELPERS)
       throw new HelperTimeout([]);
     const helper = await this.acquireHelper();
     try {
@@ -463,7 +463,7 @@ export class UserFiles {
 
   // Counts a failed helper as stuck until it exits, which happens as soon as the kernel unblocks the process.
   private abandonHelper(helper: Helper, uid: number): void {
-    if (this.helpers.delete(helper)) this.stuck.set(helper, accountOf(uid));
+    if (this.helpers.delete(helper)) this.stuck.set(helper, chargedUidOf(uid));
   }
 
   private countStuck(account: number): number {
@@ -482,10 +482,6 @@ export class UserFiles {
     this.labelPool?.close();
     for (const helper of this.helpers) helper.end();
   }
-}
-
-function accountOf(uid: number): number {
-  return subordinateOwnerOf(uid) ?? uid;
 }
 
 function uidOf(process: { readonly outerPid: number } | undefined): number {

@@ -22,7 +22,7 @@ import { findEnclosingJob } from '../../migration/trees/enclosing-job';
 import type { AgentContext } from '../../context';
 import type { Balancer } from '../balancing/balancer';
 import { Cgroups } from '../../platform/linux/cgroups';
-import { subordinateOwnerOf } from '../../platform/linux/subordinate-ids';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import { ExecMonitor } from '../../platform/native/exec-monitor';
 import { HelperRestarts } from '../../platform/native/helper-restarts';
 
@@ -199,7 +199,7 @@ export class ExecPlacement {
     if (this.waitingQueries >= MAX_WAITING_QUERIES) return true;
     const { uid } = readFileCredentials(outerPid);
     this.waitingQueries++;
-    await awaitUserTurn(subordinateOwnerOf(uid) ?? uid);
+    await awaitUserTurn(chargedUidOf(uid));
     this.waitingQueries--;
     table.refreshChanged();
     const process = table.byOuterPid(outerPid);
