@@ -28,7 +28,7 @@ const LIST_METHODS = /^(ListProcesses|Log|Inventories)$/; // calls with large re
 // factor, a user's formatting budget (a rate limit on reply bytes) covers one or two large tables per second.
 const FORMATTING_COST_FACTOR = 8;
 const BACKOFF_MS = 2000;
-const CLIENT_READ_TIMEOUT_MS = 60_000; // for the client to read the output
+const CLIENT_TIMEOUT_MS = 60_000; // for the client to send its request, and to read the output
 
 export class CommandServer {
   private readonly budget = new RequestBudget();
@@ -57,12 +57,12 @@ export class CommandServer {
     // The client sends its request only after the agent has shown that it is responsive.
     socket.write(encodeFrame(FRAME.heartbeat));
     const heartbeatTimer = setInterval(
-      () => socket.write(encodeFrame(FRAME.heartbeat)),
+      () => sendIfIdle(socket, encodeFrame(FRAME.heartbeat)),
       HEARTBEAT_INTERVAL_MS,
     );
     const end = (output: Buffer): void => {
       clearInterval(heartbeatTimer);
-      socket.setTimeout(CLIENT_READ_TIMEOUT_MS, () => socket.destroy()).end(output);
+      socket.setTimeout(CLIENT_TIMEOUT_MS, () => socket.destroy()).end(output);
     };
     socket.once('close', () => clearInterval(heartbeatTimer));
     readRequest(socket)
@@ -99,14 +99,18 @@ export class CommandServer {
       }
       return isAffordable;
     });
+    // The empty text erases the line, and so must not be dropped.
+    const showStatus = (text: string): void => {
+      const frame = encodeText(FRAME.statusLine, text);
+      if (text === '' && socket.writable) socket.write(frame);
+      else sendIfIdle(socket, frame);
+    };
     const terminal: Terminal = {
       print: (text) => emit(FRAME.stdout, text),
       printError: (reason) => emit(FRAME.stderr, formatError(name, reason)),
       warn: (text) => emit(FRAME.stderr, text),
       // Sent immediately, unlike other output. The client draws the line if its stderr is a terminal.
-      showStatus: permitsStatusLine(argv)
-        ? (text) => void (socket.writable && socket.write(encodeText(FRAME.statusLine, text)))
-        : undefined,
+      showStatus: permitsStatusLine(argv) ? showStatus : undefined,
       columns: toDimension(request.columns),
       rows: toDimension(request.rows),
       pid: actorOf(caller).pid,
@@ -164,6 +168,12 @@ function loadCommands(): ReadonlyMap<string, Tool> {
   return loadedCommands;
 }
 
+// Drops a periodic frame while the kernel's buffer is full. A client that does not read would otherwise make the
+// socket's queue grow forever.
+function sendIfIdle(socket: Socket, frame: Buffer): void {
+  if (socket.writable && socket.writableLength === 0) socket.write(frame);
+}
+
 function encodeText(type: number, text: string): Buffer {
   return encodeFrame(type, Buffer.from(text));
 }
@@ -178,10 +188,12 @@ function toDimension(count: number): number | undefined {
 
 /**
  * Reads the request. Resolves with undefined if the request exceeds MAX_REQUEST_BYTES, and rejects if the
- * request is malformed.
+ * request is malformed or does not arrive in time.
  */
 function readRequest(socket: Socket): Promise<CommandRequest | undefined> {
-  return new Promise((resolve, reject) => {
+  let timer: NodeJS.Timeout | undefined;
+  return new Promise<CommandRequest | undefined>((resolve, reject) => {
+    timer = setTimeout(() => reject(new Error('the client sent no request')), CLIENT_TIMEOUT_MS);
     const reader = new FrameReader();
     let receivedBytes = 0;
     socket.once('close', () => reject(new Error('the client closed the connection')));
@@ -195,5 +207,5 @@ function readRequest(socket: Socket): Promise<CommandRequest | undefined> {
         reject(new Error('the request is malformed', { cause: error }));
       }
     });
-  });
+  }).finally(() => clearTimeout(timer));
 }

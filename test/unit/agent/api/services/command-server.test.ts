@@ -2,9 +2,10 @@
 // handlers. A letter stands for the type of each reply: `o` stdout, `e` stderr, `s` exit status, and
 // `x` for "run this command as a standalone process instead".
 import { mkdtempSync, rmSync } from 'node:fs';
-import { connect, createServer, type Server } from 'node:net';
+import { connect, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Duplex } from 'node:stream';
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { uncheckedCaller } from '../../../../../agent/platform/native/peer-credentials';
 import { unary } from '../../../../../agent/cluster/rpc/handlers';
@@ -23,10 +24,16 @@ let uid = 1000;
 let calls: string[] = [];
 let processes: ProcessList['processes'] = [];
 let server: Server;
+let commands: CommandServer;
 
 const handlers = {
   Nodes: unary(() => ({ nodes: [sampleNode({ id: 1, name: 'alpha' })] })),
   ListProcesses: unary(() => ({ processes })),
+  Migrate: unary(() => new Promise(() => undefined)),
+  Progress: unary(() => {
+    calls.push('Progress');
+    return { phase: '' };
+  }),
   Scheduler: unary(() => void calls.push('Scheduler')),
   Control: unary(() => {
     calls.push('Control');
@@ -35,7 +42,7 @@ const handlers = {
 } as unknown as LocalHandlers;
 
 beforeAll(async () => {
-  const commands = new CommandServer(
+  commands = new CommandServer(
     ({ uid }) => [
       {
         service: methodsOf('Local') as unknown as ServiceDefinition,
@@ -147,4 +154,38 @@ test('temporarily falls back for all commands of a user who keeps requesting lis
     expect.stringMatching(/^oNAME .*\n\S+ +online +1 .*\n$/),
     's0',
   ]);
+});
+
+describe('a client that does not read', () => {
+  beforeEach(() => jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'performance'] }));
+  afterEach(() => jest.useRealTimers());
+
+  // No write completes, as on a socket whose buffer in the kernel is full.
+  function connectDeafClient(): Duplex {
+    const socket = new Duplex({ read: () => undefined, write: () => undefined });
+    commands.serve(socket as Socket, uncheckedCaller({ uid: 1900, gid: 1900, pid: 0 }));
+    return socket;
+  }
+
+  test('is disconnected if it sends no request', async () => {
+    const socket = connectDeafClient();
+    await jest.advanceTimersByTimeAsync(59_000);
+    expect(socket.destroyed).toBe(false);
+    await jest.advanceTimersByTimeAsync(2000);
+    expect(socket.destroyed).toBe(true);
+  });
+
+  test('makes the agent queue no heartbeats or status lines during a long command', async () => {
+    const socket = connectDeafClient();
+    const queuedBytes = socket.writableLength;
+    const request = { name: 'migrate', args: ['7', 'alpha'], parentPid: 1, columns: 80, rows: 24 };
+    socket.push(encodeFrame(FRAME.command, encodeControl('CommandRequest', request)));
+    for (let second = 0; second < 100; second++) {
+      await new Promise(setImmediate);
+      await jest.advanceTimersByTimeAsync(1000);
+    }
+    expect([socket.writable, socket.writableLength]).toEqual([true, queuedBytes]);
+    expect(calls).toContain('Progress');
+    socket.destroy();
+  });
 });
