@@ -35,6 +35,13 @@ const identifier = matches(/^(?!\.)[\w.+~-]{0,128}$/, 'a valid identifier');
 const shortAscii = matches(/^[ -~]{0,128}$/, 'short printable ASCII');
 const processName: Validator = (value) =>
   String(value).includes('\0') ? 'contains a NUL character' : maxLength(255)(value);
+/** A path within the kernel's limits, PATH_MAX and NAME_MAX. */
+const filePath: Validator = (value) =>
+  maxLength(4096)(value) ??
+  String(value)
+    .split('/')
+    .map(processName)
+    .find((error) => error !== undefined);
 const date = between(0, MAX_DATE_MS);
 const duration = between(0, MAX_UPTIME_MS);
 const cpuCount = between(0, 65_536);
@@ -134,6 +141,7 @@ export const FIELD_RULES: Readonly<Record<string, Validator | undefined>> = {
   'NodeLoadHistory.startMs': date,
   'HistorySpan.startMs': date,
   'HistorySpan.endMs': date,
+  'TaskStart.file': filePath,
   'TaskChunk.text': () => undefined, // a task's own error message, which may contain anything
   'ApprovalReply.timeMs': date,
   'ApprovalReply.approvalCode': identifier,

@@ -71,3 +71,11 @@ test('has rules only for fields that exist, so that a renamed field does not los
   const keys = [...Object.keys(FIELD_RULES), ...Object.keys(LIST_LENGTHS), ...DISPLAY_TEXTS];
   expect(keys.filter((key) => protoSchema.lookup(key) === null)).toEqual([]);
 });
+
+// The name appears in process lists, whose size has a limit.
+test("limits a task's file name to the lengths that the kernel allows", () => {
+  const errorOf = (file: string): string | undefined => validateMessage('TaskStart', { file });
+  expect(errorOf(`/${'n'.repeat(255)}`.repeat(15))).toBeUndefined();
+  expect(errorOf('n'.repeat(256))).toMatch(/is too long/);
+  expect(errorOf('n/'.repeat(2049))).toMatch(/is too long/);
+});
