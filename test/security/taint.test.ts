@@ -794,3 +794,14 @@ print(os.getpid(), flush=True); print(read_after_signal().decode())`;
     printf new 1<>/srv/anna/job/signaled; krgkill -USR1 ${pid} & sleep 0.5; kill -CONT $servers; wait $!`);
   expect((await run.result()).stdout).toBe(`${pid}\nnew\n`);
 });
+
+test('lets an untrusted node answer no signal or wait for a child that has left for a trusted node', async () => {
+  const shell = await startShell('krgrun --allow-untrusted --node n2');
+  const child = await shell.run(`sleep 600 & ${untilExecuted('sleep')}; echo $!`);
+  await migrateTo(lab, shell.pid, 'n3');
+  await hostile.forge('Control', '(_reply, { targets }) => ({ results: targets.map(() => ({ errno: 0 })) })');
+  await hostile.forge('AwaitExit', '() => ({ statusKnown: true, status: 0 })');
+  expect((await lab.exec('n1', ['timeout', '2', 'krgwait', child], { cwd: '/' })).code).toBe(124);
+  await onHome(`krgkill -9 ${child}`);
+  expect(await shell.run(`wait ${child}; echo status $?`)).toMatch(/status 137$/);
+}, 90_000);

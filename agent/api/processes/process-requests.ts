@@ -82,14 +82,15 @@ export class ProcessRequests extends ClusterRequests {
     return homeReply.sets ? homeReply : this.updateDeputyCapabilities(request, reply);
   }
 
-  // Returns an empty reply if the process is not tainted. An untrusted node has no say, and so does not ask.
+  // Returns an empty reply if the process is not tainted. An untrusted node has no say, and so neither asks nor
+  // is asked.
   private async changeAtHomeIfTainted(request: CapabilityRequest__Output): Promise<CapabilityReply> {
     const { peers, table } = this.agent;
     const home = homeNode(request.pid);
     if (home === peers.self.id) return this.changeTaintedTree(request);
     const mayBeTainted =
       peers.self.isUntrusted !== true &&
-      peers.nodes.some(({ id }) => id === home) &&
+      peers.nodes.some(({ id, isUntrusted }) => id === home && isUntrusted !== true) &&
       table.byPid(request.pid)?.kind !== 'local';
     if (home === undefined || !mayBeTainted) return {};
     const answer = await peers.call(home, 'Capabilities', { ...request, tainted: true }, RPC_TIMEOUT_MS);

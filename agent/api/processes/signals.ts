@@ -24,7 +24,7 @@ import type { AgentContext } from '../../context';
 import type { DirectSignals } from '../../migration/source/direct-signals';
 import type { AttributeSync } from '../../migration/trees/attribute-sync';
 import { enclosingGuestOf } from '../../migration/trees/nested-trees';
-import { createGroupResolver, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
+import { createGroupResolver, outerPidOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 import { matchListed, type PidHolders } from './pid-holders';
 
@@ -96,12 +96,9 @@ export class Signals {
     const routes = await this.findRoutes(request.targets);
     const onlyNodes = new Map(routes.map(({ target, node }) => [target, node]));
     const targets = routes.flatMap((route) => (route.failure === undefined ? [route.target] : []));
+    const firstNodes = await this.findFirstNodes(targets);
     const results = new Map(
-      await this.dispatch(
-        request,
-        targets,
-        (target) => onlyNodes.get(target) ?? responsibleNodeOf(this.agent, target.id),
-      ),
+      await this.dispatch(request, targets, (target) => onlyNodes.get(target) ?? firstNodes.get(target)),
     );
     const isMissing = (target: ControlTarget__Output): boolean =>
       target.kind !== 'user' &&
@@ -114,6 +111,15 @@ export class Signals {
       missing = [...searchResults.keys()].filter(isMissing);
     }
     return replyOf(routes.map((route) => route.failure ?? resultOf(results, route.target)));
+  }
+
+  private async findFirstNodes(
+    targets: readonly ControlTarget__Output[],
+  ): Promise<ReadonlyMap<ControlTarget__Output, number | undefined>> {
+    const nodes = await this.threadResolver.findFirstNodes(
+      targets.map(({ kind, id }) => (kind === 'user' ? 0 : id)),
+    );
+    return new Map(targets.map((target, index) => [target, nodes[index]]));
   }
 
   private async findRoutes(targets: readonly ControlTarget__Output[]): Promise<Route[]> {
@@ -158,12 +164,15 @@ export class Signals {
       const { pid, node } = search.value;
       if (pid === target.id) retries.set(target, { target, node });
       else if (request.action === 'kill' && target.kind === 'process' && target.listed === null)
-        retries.set({ ...target, id: pid }, { target, node: responsibleNodeOf(this.agent, pid) });
+        retries.set({ ...target, id: pid }, { target, node: undefined });
     }
+    const firstNodes = await this.findFirstNodes(
+      [...retries].flatMap(([retry, { node }]) => (node === undefined ? retry : [])),
+    );
     const retryResults = await this.dispatch(
       request,
       [...retries.keys()],
-      (retry) => retries.get(retry)?.node,
+      (retry) => retries.get(retry)?.node ?? firstNodes.get(retry),
     );
     for (const [retry, { target }] of retries) results.set(target, resultOf(retryResults, retry));
     return results;

@@ -16,7 +16,7 @@ import type { AgentContext } from '../../context';
 import { startProgram } from '../../platform/linux/child-process';
 import { passForeignBarrier } from '../../migration/sandbox/tree-barriers';
 import type { DirectSignals } from '../../migration/source/direct-signals';
-import { responsibleNodeOf, outerPidOf } from '../../migration/trees/resolve-pid';
+import { outerPidOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 import { describeCallError, toRefusalMessage } from '../../cluster/rpc/peer-client';
 import { refusal, failure } from '../../../proto/errors';
@@ -85,9 +85,9 @@ export class ProcessWaits {
    */
   private async waitAnywhere(call: AwaitCall, actor: Actor__Output): Promise<AwaitExitReply> {
     const { pid } = call.request;
-    const home = responsibleNodeOf(this.agent, pid);
-    if (home === undefined) return notFoundReply(pid);
-    let reply = await this.waitOnNode(home, call, actor);
+    const [firstNode] = await this.threadResolver.findFirstNodes([pid]);
+    if (firstNode === undefined) return notFoundReply(pid);
+    let reply = await this.waitOnNode(firstNode, call, actor);
     if (reply.refusal?.kind === 'not-found') reply = (await this.searchAndWait(call, actor, false)) ?? reply;
     while (reply.refusal?.code === 'wait-lost-track') {
       const next = await this.searchAndWait(call, actor, true);

@@ -4,6 +4,8 @@
 import { isClusterPid, parseAlias, type ThreadsReply, type ThreadsRequest } from '../../../proto';
 import { ok, type Result } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
+import { isForkedByGuest } from '../../cluster/rpc/process-claims';
+import { responsibleNodeOf } from './resolve-pid';
 import { clusterVisiblePid } from './process-relations';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { readGuestGroup, readThreadGroup } from '../../platform/linux/proc/proc';
@@ -77,6 +79,27 @@ export class ThreadResolver {
         .sort((left, right) => rankOf(right) - rankOf(left));
       return owner === undefined ? notFound : ok(owner);
     });
+  }
+
+  /**
+   * Returns for each ID the node that gets a request first, which is normally the node that has assigned the ID. An
+   * untrusted node must not answer for a child of its guest that now runs on a trusted node, so such an ID
+   * costs a search of the cluster.
+   */
+  async findFirstNodes(ids: readonly number[]): Promise<(number | undefined)[]> {
+    const { peers } = this.agent;
+    const nodes = ids.map((id) => responsibleNodeOf(this.agent, id));
+    const doubtful = ids.flatMap((id, index) => {
+      const node = nodes[index];
+      return node !== undefined && isForkedByGuest(id) && !peers.isTrusted(node) ? { id, index } : [];
+    });
+    const searches = doubtful.length === 0 ? [] : await this.resolveInCluster(doubtful.map(({ id }) => id));
+    for (const [position, { index }] of doubtful.entries()) {
+      const search = searches[position];
+      const node = search?.ok === true ? search.value?.node : undefined;
+      if (node !== undefined && peers.isTrusted(node)) nodes[index] = node;
+    }
+    return nodes;
   }
 
   private processOf(tid: number): number {
