@@ -216,6 +216,10 @@ static int keep_cursor_in_range(struct init *init) {
     return write_text(CURSOR_FILE, text);
 }
 
+static void check_cursor_if_due(struct init *init) {
+    if (init->options.pid_low != 0 && now_ms() >= init->next_check_ms) keep_cursor_in_range(init);
+}
+
 static void set_cursor(long pid) {
     char text[32];
     snprintf(text, sizeof text, "%ld", pid);
@@ -240,9 +244,11 @@ static void run_command(struct init *init) {
     _exit(errno == ENOENT ? 127 : 126);
 }
 
+/* Guests can produce zombies faster than they are reaped, so the loop also keeps checking the cursor. */
 static void reap_all(struct init *init) {
     for (;;) {
         int status;
+        check_cursor_if_due(init);
         pid_t exited = waitpid(-1, &status, WNOHANG);
         if (exited < 0 && errno == EINTR) continue;
         if (exited <= 0) return;
@@ -268,7 +274,7 @@ static long next_deadline_ms(const struct init *init) {
 }
 
 static void run_due_timers(struct init *init) {
-    if (init->options.pid_low != 0 && now_ms() >= init->next_check_ms) keep_cursor_in_range(init);
+    check_cursor_if_due(init);
     if (now_ms() >= respawn_ms(init)) run_command(init);
 }
 

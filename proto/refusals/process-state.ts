@@ -466,7 +466,7 @@ export const PROCESS_STATE_REFUSALS = {
   'started-before-krg': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>
-      `process ${pid} was started before krg, so its PID is not unique in the cluster`,
+      `process ${pid} was started before krg or in a fork storm, so its PID is not unique in the cluster`,
     summary: 'The PID is not unique in the cluster.',
     remedy: 'Restart the program while krgd is running.',
   },

@@ -15,7 +15,6 @@ import type {
   Result,
 } from '../../../proto';
 import { failure, formatRefusal } from '../../../proto/errors';
-import { isForkedByGuest } from '../../cluster/rpc/process-claims';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { execFile } from '../../platform/linux/child-process';
 import { homeUidOf } from '../../platform/linux/mapped-users';
@@ -313,8 +312,8 @@ export class Signals {
       const outerPid = outerPidOf(this.agent, id, isTableCurrent);
       if (outerPid === undefined) return undefined;
       const holder = table.byOuterPid(outerPid);
-      // The search for duplicates misses the processes of a node that has answered too late.
-      const mustVerify = listed !== null && holder !== undefined && isForkedByGuest(id);
+      // The PID may have been reused since the listing, or have a duplicate that the search has missed.
+      const mustVerify = listed !== null && holder !== undefined;
       if (mustVerify && homeUidOf(this.agent.config, holder.uid) !== listed.uid) return undefined;
       return { kernelId: outerPid, guests: holder?.kind === 'guest' ? [outerPid] : [] };
     };

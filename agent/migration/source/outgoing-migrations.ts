@@ -530,7 +530,8 @@ export class OutgoingMigrations {
   // If a socket is the reason, the preflight before the freeze has not found that socket. The next attempt either
   // offers the target the home node's network, or refuses before the freeze. That earlier preflight does not know
   // the target, and so cannot apply the stricter rules for a tree that would be tainted.
-  private frozenPreflightReason(candidate: OwnedCandidate, { reason }: TreeFacts): Refusal | undefined {
+  private frozenPreflightReason(candidate: OwnedCandidate, facts: TreeFacts): Refusal | undefined {
+    const reason = facts.reason ?? this.treeInspector.whyPidForeign(facts);
     const isNewSocket = reason?.code === 'socket-not-migratable' && !this.wouldTaint(candidate);
     return isNewSocket ? refusal('socket-just-opened') : reason;
   }

@@ -49,6 +49,7 @@ import { processRelationsOf } from '../trees/process-relations';
 import {
   countNotifyFilters,
   enclosingGuestOf,
+  hasForeignPid,
   isNestedRoot,
   isTainted,
   guestRootedAt,
@@ -200,12 +201,19 @@ export class TreeInspector {
   private async whyRefusedBeforeFreeze(root: NodeProcess, facts: TreeFacts): Promise<Refusal | undefined> {
     return (
       facts.reason ??
+      this.whyPidForeign(facts) ??
       (await this.whyAccessRevoked(root, facts)) ??
       (await this.whyWatchLost(root, facts)) ??
       (await tracedThreadReason(facts, this.agent.table)) ??
       (await mappingLockReason(this.agent, root, facts)) ??
       (await pendingClaimReason(this.agent, root, facts))
     );
+  }
+
+  /** Refuses a tree with a foreign PID, which the next node would take for a PID that has migrated. */
+  whyPidForeign({ processes }: TreeFacts): Refusal | undefined {
+    const process = processes.find((member) => hasForeignPid(this.agent, member));
+    return process && refusal('started-before-krg', { pid: process.pid });
   }
 
   /**

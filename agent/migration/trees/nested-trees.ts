@@ -2,6 +2,7 @@
 // forks here has this node as its home node. Such a child can migrate separately, as the root of a nested
 // tree. The child's deputy (its stand-in on the home node) then stays in the PID namespace of the guests.
 import { isGuestRangePid } from '../../../proto/pid';
+import { isForkedByGuest } from '../../cluster/rpc/process-claims';
 import type { AgentContext } from '../../context';
 import type { Guest } from './guest';
 import type { EnclosingGuest } from './guests';
@@ -20,6 +21,18 @@ export function guestRootedAt(
 ): Guest | undefined {
   const guest = process.kind === 'guest' ? agent.guests.get(process.pid) : undefined;
   return guest !== undefined && enclosingGuestOf(agent, process) === guest ? guest : undefined;
+}
+
+/**
+ * Returns whether a guest has forked the process with a PID from some node's local range. A fork storm can outrun
+ * the poll that keeps the guests' PIDs in range, and an attacker can so choose the PID of another user's process.
+ */
+export function hasForeignPid(
+  agent: Pick<AgentContext, 'guests' | 'cgroups'>,
+  process: NodeProcess,
+): boolean {
+  if (process.kind !== 'guest' || isForkedByGuest(process.pid) || process.stat.state === 'Z') return false;
+  return enclosingGuestOf(agent, process)?.record.pids.includes(process.pid) === false;
 }
 
 /** Returns whether the tree with this root runs on an untrusted node, or has run on one. */

@@ -3,19 +3,23 @@
 // remote node. The listing shows the group and session of the guest's deputy on the home node instead.
 import { alias, homeNode, isClusterPid, localPid, type ProcessRelations } from '../../../proto';
 import type { AgentContext } from '../../context';
-import { enclosingGuestOf } from './nested-trees';
+import { enclosingGuestOf, hasForeignPid } from './nested-trees';
 import type { ProcStat } from '../../platform/linux/proc/proc';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 
+type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'peers' | 'table'>;
+
 /**
  * Returns the cluster-wide PID of a process on this node. A PID outside the ranges assigned to the nodes is
- * replaced by an alias, a number above all real PIDs (proto/pid.ts).
+ * replaced by an alias, a number above all real PIDs (proto/pid.ts). So is a PID that a guest has taken from
+ * another range.
  */
 export function clusterVisiblePid(
-  agent: Pick<AgentContext, 'peers'>,
-  process: Pick<NodeProcess, 'pid' | 'outerPid'>,
+  agent: Pick<AgentContext, 'cgroups' | 'guests' | 'peers'>,
+  process: NodeProcess | Pick<NodeProcess, 'pid' | 'outerPid'>,
 ): number {
-  return isClusterPid(process.pid) ? process.pid : alias(agent.peers.self.id, process.outerPid);
+  const isUnique = isClusterPid(process.pid) && !('kind' in process && hasForeignPid(agent, process));
+  return isUnique ? process.pid : alias(agent.peers.self.id, process.outerPid);
 }
 
 /**
@@ -23,7 +27,7 @@ export function clusterVisiblePid(
  * on this node, the result has the value from the home node.
  */
 export function processRelationsOf(
-  agent: Pick<AgentContext, 'guests' | 'cgroups' | 'table' | 'peers'>,
+  agent: Dependencies,
   process: NodeProcess,
   guest = process.kind === 'guest' ? enclosingGuestOf(agent, process) : undefined,
 ): Required<ProcessRelations> {
@@ -51,7 +55,7 @@ export function processRelationsOf(
 // the result falls back to the foreground group recorded when the guest left home, or to the home session's
 // leader if the recorded group is the guest's own.
 function processRelationsOfGuest(
-  agent: Pick<AgentContext, 'table' | 'peers'>,
+  agent: Dependencies,
   { pgrp, session, ttyNr, tpgid }: ProcStat,
   home: Required<ProcessRelations>,
 ): Required<ProcessRelations> {
@@ -71,18 +75,14 @@ function processRelationsOfGuest(
 
 // Returns the cluster-wide PID of a group or session leader. Returns undefined if the leader has exited or is
 // one of krg's hidden processes.
-function leaderOf(agent: Pick<AgentContext, 'table' | 'peers'>, outerPid: number): number | undefined {
+function leaderOf(agent: Dependencies, outerPid: number): number | undefined {
   const leader = agent.table.byOuterPid(outerPid);
   return leader === undefined || isHidden(leader) ? undefined : clusterVisiblePid(agent, leader);
 }
 
 // Returns the ID to show when leaderOf() finds no leader. A process that krg started on a node belongs to a
 // session of krg's own, and is shown as its own leader.
-function fallbackLeaderPid(
-  agent: Pick<AgentContext, 'table' | 'peers'>,
-  outerPid: number,
-  process: NodeProcess,
-): number {
+function fallbackLeaderPid(agent: Dependencies, outerPid: number, process: NodeProcess): number {
   const isEnded = agent.table.byOuterPid(outerPid) === undefined;
   const pid = localPid(agent.peers.self.id, outerPid);
   return isEnded || isClusterPid(pid) || homeNode(clusterVisiblePid(agent, process)) === undefined

@@ -5,7 +5,7 @@
 import { homeNode, isGuestRangePid, parseAlias } from '../../../proto';
 import type { AgentContext } from '../../context';
 import { attempt, readGuestGroup, readStat } from '../../platform/linux/proc/proc';
-import { hasHome } from '../../platform/linux/process-table';
+import { hasHome, type NodeProcess } from '../../platform/linux/process-table';
 
 /**
  * Returns the ID of the node that assigned a PID, or undefined if no node of this cluster can have assigned
@@ -31,8 +31,12 @@ export function outerPidOf(
   if (!isTableCurrent) agent.table.refreshChanged();
   if (aliasedPid === undefined) return agent.table.byPid(pid)?.outerPid;
   const process = agent.table.byOuterPid(aliasedPid);
-  // A process whose PID already identifies its home node has no alias.
-  return process === undefined || hasHome(process) ? undefined : aliasedPid;
+  return process !== undefined && mayHaveAlias(process) ? aliasedPid : undefined;
+}
+
+// A process whose PID already identifies its home node has no alias, unless a guest has taken that PID.
+function mayHaveAlias(process: NodeProcess): boolean {
+  return !hasHome(process) || process.kind === 'guest';
 }
 
 /** A process group on this node. */

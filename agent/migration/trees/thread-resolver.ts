@@ -21,7 +21,12 @@ export interface ThreadOwner {
 
 /** Finds the process that owns a thread ID, on this node or anywhere in the cluster. */
 export class ThreadResolver {
-  constructor(private readonly agent: Pick<AgentContext, 'table' | 'peers' | 'gossip' | 'guestNamespace'>) {}
+  constructor(
+    private readonly agent: Pick<
+      AgentContext,
+      'cgroups' | 'gossip' | 'guestNamespace' | 'guests' | 'peers' | 'table'
+    >,
+  ) {}
 
   /**
    * Resolves each ID on this node. A thread ID yields the PID of its process. The ID of a guest process or of

@@ -17,7 +17,7 @@ import type { IncomingMigrations } from '../../migration/target/incoming-migrati
 
 type Dependencies = Pick<
   RootAgentContext,
-  'bandwidth' | 'gpus' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
+  'bandwidth' | 'cgroups' | 'gpus' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
 >;
 
 /** The measurements for one sampling period. */

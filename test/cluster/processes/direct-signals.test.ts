@@ -1,6 +1,7 @@
 // Tests the signals that bypass the deputy: those of krgkill for a child or a process group that a guest has
 // created, and those between the guests of one node. See agent/migration/source/direct-signals.ts.
 import { release } from 'node:os';
+import { parseAlias } from '../../../proto/pid';
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, migrateTo } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
@@ -134,6 +135,27 @@ test('never acts on the wrong one of two processes that guests have forked with 
   await run.waitForOutput(/ended 143/);
   await lab.output('n1', ['krgkill', '-KILL', pid]);
   await bystander.waitForOutput(/ended 137/);
+});
+
+test("does not take a guest's child for the local process whose PID the child has taken", async () => {
+  const { lab } = crashLab;
+  const report = 'until grep -qx $name /proc/$!/comm; do :; done; echo $$ $!; wait $!; echo ended $?';
+  const victim = lab.spawn('n1', ['sh', '-c', `name=sleep; sleep 1000 & ${report}`], { stdin: '', cwd: '/' });
+  const [, , pid = ''] = await victim.waitForOutput(/^(\d+) (\d+)\n/, 60_000);
+  // Setting the cursor replaces a fork storm that outruns krg-init.
+  const takePid = `until echo ${Number(pid) - 1} >/proc/sys/kernel/ns_last_pid; tail -f /dev/null & [ $! = ${pid} ]
+    do kill $!; wait $!; done; name=tail; ${report}`;
+  const decoy = lab.spawn('n1', ['krgrun', '--node', 'n2', 'sh', '-c', takePid], { stdin: '', cwd: '/' });
+  const [, root] = await decoy.waitForOutput(/^(\d+) (\d+)\n/, 60_000);
+  try {
+    expect(parseAlias(Number(await lab.output('n1', ['krgpgrep', '-x', 'tail'])))?.node).toBe(2);
+    await expect(migrateTo(lab, Number(root), 'n3')).rejects.toThrow(/started-before-krg/);
+    await lab.output('n1', ['krgpkill', '-KILL', '-x', 'tail']);
+    await decoy.waitForOutput(/ended 137/);
+  } finally {
+    await lab.exec('n1', ['sh', '-c', `kill ${pid}`]);
+  }
+  expect((await victim.result()).stdout).toContain('ended 143');
 });
 
 test("does not take the source's copy of a migrated child for a second process", async () => {

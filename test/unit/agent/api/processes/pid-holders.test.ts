@@ -80,14 +80,17 @@ describe('a signal', () => {
     expect(await kill([ON_N3], {})).toEqual({ errno: 0, sent: [{ node: 2, uid: ON_N3.uid }] });
   });
 
-  test('is not delivered by a node whose process belongs to another user than the listed one', async () => {
-    const holder = { kind: 'guest', outerPid: 7, uid: 0 };
-    const table = { refreshChanged: () => undefined, byPid: () => holder, byOuterPid: () => holder };
-    const agent = { config: {}, peers: { self: { id: 2 } }, remoteTrees: { all: () => [] }, table };
-    const signals = new Signals(agent as never, {} as never, {} as never, {} as never);
-    const targets = [{ kind: 'process', id: PID, listed: LISTED_ON_N3 }];
-    expect(await signals.actLocally({ action: 'kill', value: 0, actor: ACTOR, targets })).toEqual({
-      results: [{ errno: constants.errno.ESRCH }],
-    });
-  });
+  test.each([PID, localRange(2).low])(
+    'for PID %i is not delivered to another user than the listed one',
+    async (id) => {
+      const holder = { kind: 'guest', outerPid: 7, uid: 0 };
+      const table = { refreshChanged: () => undefined, byPid: () => holder, byOuterPid: () => holder };
+      const agent = { config: {}, peers: { self: { id: 2 } }, remoteTrees: { all: () => [] }, table };
+      const signals = new Signals(agent as never, {} as never, {} as never, {} as never);
+      const targets = [{ kind: 'process', id, listed: LISTED_ON_N3 }];
+      expect(await signals.actLocally({ action: 'kill', value: 0, actor: ACTOR, targets })).toEqual({
+        results: [{ errno: constants.errno.ESRCH }],
+      });
+    },
+  );
 });
