@@ -50,6 +50,11 @@ static void deny_other_families(scmp_filter_ctx filter, int call) {
         if (family != AF_INET6)
             check(seccomp_rule_add(filter, deny, call, 1, SCMP_A0(SCMP_CMP_EQ, family)), "socket");
     check(seccomp_rule_add(filter, deny, call, 1, SCMP_A0(SCMP_CMP_GT, AF_NETLINK)), "socket");
+    /* The kernel replaces AF_INET with AF_PACKET for this type. The mask removes flags such as SOCK_CLOEXEC.
+     */
+    check(seccomp_rule_add(filter, deny, call, 2, SCMP_A0(SCMP_CMP_EQ, AF_INET),
+                           SCMP_A1(SCMP_CMP_MASKED_EQ, 0xf, SOCK_PACKET)),
+          "socket");
     check(seccomp_rule_add(filter, deny, call, 2, SCMP_A0(SCMP_CMP_EQ, AF_NETLINK),
                            SCMP_A2(SCMP_CMP_NE, NETLINK_SOCK_DIAG)),
           "socket");

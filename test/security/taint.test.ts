@@ -584,6 +584,7 @@ describe('a tainted tree at home', () => {
       mounts: `cat /proc/${neighbor.pid}/mountinfo`,
       limits: `prlimit --pid ${neighbor.pid} --core=0`,
       otherSockets: `perl -e 'socket(S, 40, 1, 0); exit($!{ENOSYS} ? 1 : 0)'`, // AF_VSOCK, which a kernel may lack
+      packetSockets: `perl -e 'socket(S, 2, 10, 0); exit($!{ENOSYS} ? 1 : 0)'`, // AF_INET, SOCK_PACKET
       otherPairs: `perl -e 'socketpair(A, B, 30, 1, 0); exit($!{ENOSYS} ? 1 : 0)'`, // AF_TIPC
       keyNames: 'cat /proc/keys',
       signal: `kill -0 ${neighbor.pid}`,
