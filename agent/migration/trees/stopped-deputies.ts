@@ -40,14 +40,13 @@ export class StoppedDeputies {
    * last poll is unchanged.
    */
   forwardStops(): void {
-    const samples = new Map<number, DeputySample>();
+    this.samples = this.sampleDeputies();
     const continues = new Map<number, number>(); // by UID
     for (const tree of this.remoteTrees.all()) {
       for (const processPid of tree.record.pids) {
         const outerPid = tree.recordedOuterPid(processPid);
-        const sample = this.sampleDeputy(outerPid);
-        samples.set(outerPid, sample);
-        if (sample.stopId === undefined || tree.outerPid(processPid) !== outerPid) continue;
+        const sample = this.samples.get(outerPid);
+        if (sample?.stopId === undefined || tree.outerPid(processPid) !== outerPid) continue;
         const uid = ownerUid(tree.record.owner ?? { kind: 'root' });
         const count = continues.get(uid) ?? 0;
         if (count < MAX_CONTINUES_PER_USER_AND_POLL && tree.takeContinued(processPid, sample.stopId)) {
@@ -58,7 +57,30 @@ export class StoppedDeputies {
         else tree.forwardStop(processPid, sample.stopId, sample.withGroup);
       }
     }
-    this.samples = samples;
+  }
+
+  // Reads the sentinels after all deputies, so that a group's stop during the poll is not taken for a single stop.
+  private sampleDeputies(): ReadonlyMap<number, DeputySample> {
+    const samples = new Map<number, DeputySample>();
+    const newStops = new Map<number, { readonly schedstat: string | undefined; readonly group: number }>();
+    for (const tree of this.remoteTrees.all())
+      for (const outerPid of tree.record.pids.map((pid) => tree.recordedOuterPid(pid))) {
+        const schedstat = this.table.schedstatOf(outerPid);
+        const previous = this.samples.get(outerPid);
+        const isUnchanged =
+          previous !== undefined && schedstat !== undefined && previous.schedstat === schedstat;
+        samples.set(outerPid, isUnchanged ? previous : { schedstat, stopId: undefined, withGroup: false });
+        const group = isUnchanged ? undefined : this.readGroupIfStopped(outerPid, schedstat);
+        if (group !== undefined) newStops.set(outerPid, { schedstat, group });
+      }
+    const stoppedGroups = this.findStoppedGroups(new Set([...newStops.values()].map(({ group }) => group)));
+    for (const [outerPid, { schedstat, group }] of newStops)
+      samples.set(outerPid, {
+        schedstat,
+        stopId: parseRunCount(schedstat),
+        withGroup: stoppedGroups.has(group),
+      });
+    return samples;
   }
 
   // Sends SIGCONT with the deputy's own PID as sender, which tells the deputy not to forward the signal to
@@ -70,25 +92,28 @@ export class StoppedDeputies {
     );
   }
 
-  private sampleDeputy(outerPid: number): DeputySample {
-    const schedstat = this.table.schedstatOf(outerPid);
-    const previous = this.samples.get(outerPid);
-    if (previous !== undefined && schedstat !== undefined && previous.schedstat === schedstat)
-      return previous;
+  // Returns the deputy's process group if the deputy is stopped, and has not run since `schedstat` was read.
+  private readGroupIfStopped(outerPid: number, schedstat: string | undefined): number | undefined {
     const stat = readStat(outerPid);
-    const isStopped = stat?.state === 'T' && this.table.schedstatOf(outerPid) === schedstat;
-    return isStopped
-      ? { schedstat, stopId: parseRunCount(schedstat), withGroup: this.isGroupStopped(stat.pgrp) }
-      : { schedstat, stopId: undefined, withGroup: false };
+    return stat?.state === 'T' && this.table.schedstatOf(outerPid) === schedstat ? stat.pgrp : undefined;
   }
 
-  private isGroupStopped(group: number): boolean {
-    return this.table
-      .all()
-      .some(
-        ({ outerPid, stat }) =>
-          stat.comm === SENTINEL_COMM && stat.pgrp === group && readStat(outerPid)?.state === 'T',
-      );
+  // Scans the table once for all groups. Any process can take a sentinel's name, so a scan for each deputy could
+  // block the agent for minutes.
+  private findStoppedGroups(groups: ReadonlySet<number>): ReadonlySet<number> {
+    const stopped = new Set<number>();
+    for (const {
+      outerPid,
+      stat: { comm, pgrp },
+    } of groups.size === 0 ? [] : this.table.all())
+      if (
+        comm === SENTINEL_COMM &&
+        groups.has(pgrp) &&
+        !stopped.has(pgrp) &&
+        readStat(outerPid)?.state === 'T'
+      )
+        stopped.add(pgrp);
+    return stopped;
   }
 }
 

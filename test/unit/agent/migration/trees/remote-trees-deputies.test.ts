@@ -128,7 +128,7 @@ describe('a stopped deputy whose guest has exited', () => {
     const trees = Array.from({ length: 100 }, () =>
       createTreeAfterExit(PID + 1, SIGKILL, { pids: [PID + 1] }),
     );
-    jest.mocked(readStat).mockReturnValue({ state: 'T' } as never);
+    jest.mocked(readStat).mockReturnValue({ state: 'T', pgrp: PID } as never);
     const table = { schedstatOf: () => '0 0 7', all: () => [] };
     const deputies = new StoppedDeputies({ all: () => trees } as never, table as never, '');
     const continueDeputy = jest.fn();
@@ -147,7 +147,7 @@ describe('a stopped deputy whose guest has exited', () => {
     const exited = once(deputy, 'exit');
     try {
       const tree = createTreeAfterExit(pid, status, { taint, pids: [...otherPids, pid] });
-      jest.mocked(readStat).mockReturnValue({ state: 'T' } as never);
+      jest.mocked(readStat).mockReturnValue({ state: 'T', pgrp: PID } as never);
       const table = { schedstatOf: () => '0 0 7', all: () => [] };
       new StoppedDeputies({ all: () => [tree] } as never, table as never, '').forwardStops();
     } finally {
