@@ -51,8 +51,18 @@ let [nowMs, count] = [0, 0];
 table.refreshLimit = new (require(linux + '/refresh-limit').RefreshLimit)(() => nowMs);
 table.budget = { startRefresh: () => ((nowMs += 100), count++), mustPostpone: () => false, charge: (_, read) => read() };
 const countIn = (method, calls) => { count = 0; while (calls-- > 0) table[method](); return count; };
-const counts = [countIn('refreshChanged', 120), countIn('refresh', 1), countIn('refreshAfterFreeze', 1)];
-setImmediate(() => console.log(...counts, countIn('refreshChanged', 1)));`;
+const counts = [countIn('refreshChanged', 120), countIn('refresh', 1)];
+const frozen = Promise.all(Array.from({ length: 10 }, () => table.refreshAfterFreeze()));
+const nextTurn = () => new Promise(setImmediate);
+(async () => {
+  counts.push(count);
+  await nextTurn();
+  counts.push(count);
+  await frozen;
+  counts.push(count);
+  await nextTurn();
+  console.log(...counts, countIn('refreshChanged', 1));
+})();`;
 
 type Counts = Record<'attacker' | 'bystander', number>;
 
@@ -92,6 +102,6 @@ test("postpones the identification of one user's many processes, and treats only
   expect([first.bystander, isStalled]).toEqual([1, [true, false]]);
 });
 
-test('limits the refreshes in one turn of the event loop, except after a freeze', async () => {
-  expect(await lab.output('n1', [process.execPath, '-e', COUNT_REFRESHES, ROOT])).toBe('4 0 1 1');
+test('limits the refreshes in one turn of the event loop, and spreads those after a freeze over later turns', async () => {
+  expect(await lab.output('n1', [process.execPath, '-e', COUNT_REFRESHES, ROOT])).toBe('4 0 0 4 10 1');
 });

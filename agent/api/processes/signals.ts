@@ -19,6 +19,8 @@ import { TimeSlice } from '../../platform/daemon/time-slice';
 import { execFile } from '../../platform/linux/child-process';
 import { homeUidOf } from '../../platform/linux/mapped-users';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import type { AgentContext } from '../../context';
 import type { DirectSignals } from '../../migration/source/direct-signals';
 import type { AttributeSync } from '../../migration/trees/attribute-sync';
@@ -92,7 +94,10 @@ export class Signals {
    * thread ID is sent to the thread's process. A target that can mean several processes fails.
    */
   async actOnCluster(request: ControlRequest__Output): Promise<ControlReply> {
+    // Many requests can share a query, or get their replies together, and the next step can read every guest.
+    const awaitTurn = (): Promise<void> => awaitUserTurn(chargedUidOf(request.actor?.uid ?? NOBODY_ID));
     const routes = await this.findRoutes(request.targets);
+    await awaitTurn();
     const onlyNodes = new Map(routes.map(({ target, node }) => [target, node]));
     const targets = routes.flatMap((route) => (route.failure === undefined ? [route.target] : []));
     const firstNodes = await this.findFirstNodes(targets);
@@ -105,6 +110,7 @@ export class Signals {
       resultOf(results, target).errno === ESRCH;
     let missing = targets.filter(isMissing);
     for (let count = 0; count < MAX_SEARCHES && missing.length > 0; count++) {
+      await awaitTurn();
       const searchResults = await this.searchAndAct(request, missing);
       for (const [target, result] of searchResults) results.set(target, result);
       missing = [...searchResults.keys()].filter(isMissing);

@@ -12,6 +12,8 @@ import type {
   AwaitExitReply__Output,
   AwaitExitRequest__Output,
 } from '../../../proto';
+import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import type { AgentContext } from '../../context';
 import { startProgram } from '../../platform/linux/child-process';
 import { passForeignBarrier } from '../../migration/sandbox/tree-barriers';
@@ -106,6 +108,8 @@ export class ProcessWaits {
     const { pid } = call.request;
     for (let count = 0; count < MAX_SEARCHES && !call.cancelled; count++) {
       if (hasMigrated) await sleep(TRANSIT_POLL_INTERVAL_MS);
+      // Thousands of waits can arrive here together, and each search reads every guest of this node.
+      await awaitUserTurn(chargedUidOf(actor.uid));
       const [search] = await this.threadResolver.resolveInCluster([pid]);
       if (search?.ok === false) return { refusal: toRefusalMessage(search.error) };
       const found = search?.value;

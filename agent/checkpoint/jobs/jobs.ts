@@ -35,6 +35,7 @@ import { bootTimeMs, startedMs } from '../../platform/linux/proc/clocks';
 import { readBootId } from '../../platform/linux/proc/machine';
 import { readStat, readStatus } from '../../platform/linux/proc/proc';
 import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import { createAncestorSearch } from '../../platform/linux/ancestor-search';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { MAX_RESTARTS_AFTER_KILLS } from '../../migration/recovery/failover';
@@ -516,8 +517,11 @@ export class Jobs {
 
   private async poll(nowMs: number): Promise<void> {
     this.uptimeHistory.persistIfDue();
-    for (const job of this.jobs.values())
+    const timeSlice = new TimeSlice();
+    for (const job of this.jobs.values()) {
       await (job.state === 'pending' ? this.detectRestart(job) : this.detectExit(job));
+      await timeSlice.yieldIfExpired();
+    }
     for (const process of findJobs(this.agent)) this.addDiscovered(process);
     const started = [...this.jobs.values()].flatMap(({ state, record }) =>
       state === 'pending' ? [] : record,

@@ -1,7 +1,7 @@
 // Resolves in-doubt migrations on the source node. A frozen process tree is in doubt when this node has not
 // heard whether the home node committed the migration. The resolver polls the home node, and then thaws the
 // tree or ends the local copy. This includes trees that a previous agent left frozen.
-import { isBeingDumped } from '../../platform/criu/warm-workers';
+import { findTreesBeingDumped } from '../../platform/criu/warm-workers';
 import { decideFrozen } from '../protocol/in-doubt';
 import type { HomeAnswer } from '../protocol/types';
 import { homeNode } from '../../../proto';
@@ -66,9 +66,15 @@ export class InDoubtResolver {
    * concurrently, so a slow tree does not delay the others.
    */
   check(nowMs: number): void {
-    for (const tree of this.frozen.all()) {
-      if (tree.phase !== 'in-doubt' || tree.nextQueryMs > nowMs) continue;
-      this.resolve(tree).catch((error: unknown) =>
+    const due = [...this.frozen.all()].filter(
+      ({ phase, nextQueryMs }) => phase === 'in-doubt' && nextQueryMs <= nowMs,
+    );
+    const dumped = findTreesBeingDumped(
+      this.agent.config.paths.run,
+      due.map(({ record }) => record.pid),
+    );
+    for (const tree of due) {
+      this.resolve(tree, dumped.has(tree.record.pid)).catch((error: unknown) =>
         this.agent.log.error(
           { pid: tree.record.pid, error: String(error) },
           'cannot resolve an in-doubt process tree',
@@ -77,12 +83,12 @@ export class InDoubtResolver {
     }
   }
 
-  private async resolve(tree: FrozenTree): Promise<void> {
+  private async resolve(tree: FrozenTree, isBeingDumped: boolean): Promise<void> {
     markInDoubt(tree);
     const { pid, generation, isOriginal } = tree.record;
     // Wait for a CRIU that outlived the previous agent, because CRIU freezes the tree again when the dump
     // ends.
-    if (isBeingDumped(this.agent.config.paths.run, pid)) return void (tree.problem = DUMP_RUNNING_MESSAGE);
+    if (isBeingDumped) return void (tree.problem = DUMP_RUNNING_MESSAGE);
     if (tree.problem === DUMP_RUNNING_MESSAGE) tree.problem = undefined;
     if (!isOriginal && this.agent.guests.get(pid)?.record.generation !== generation)
       return this.frozen.forget(tree); // The guest was killed in the meantime.

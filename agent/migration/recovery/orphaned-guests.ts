@@ -46,7 +46,7 @@ export class OrphanedGuests {
   private async resume(guest: Guest): Promise<void> {
     const { guests, table } = this.agent;
     if (!guest.isSuspended) return;
-    table.refreshAfterFreeze();
+    await table.refreshAfterFreeze();
     await continueCutCalls(this.agent, this.processesOf(guest));
     if (guests.get(guest.record.pid) === guest) guests.resume(guest);
   }

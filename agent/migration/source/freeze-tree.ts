@@ -295,7 +295,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
         table.treeOf(root).map(({ outerPid }) => outerPid),
       );
       await freezeOrRefuse(cgroup, root);
-      table.refreshAfterFreeze();
+      await table.refreshAfterFreeze();
       const processes = table.treeOf(root);
       const { hasHeldCall } = await repairCalls(agent, tree, processes);
       // A held call cannot return on this node, so running further would be in vain.
@@ -308,7 +308,7 @@ async function freezeWhenDumpable(agent: Dependencies, tree: FrozenTree, root: N
     await pause(RETRY_DELAY_MS * round);
   }
   await freezeOrRefuse(cgroup, root);
-  table.refreshAfterFreeze();
+  await table.refreshAfterFreeze();
   await repairCalls(agent, tree, table.treeOf(root));
   const vforkParent = await findVforkParent(table.treeOf(root));
   if (isRestorerStillRunning(agent, root)) throw new RefusalError(refusal('restore-in-progress'));

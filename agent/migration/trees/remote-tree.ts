@@ -115,6 +115,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    * sent to the whole group (native/deputy/group-sentinel.h).
    */
   private readonly withSentinel = new Set<number>();
+  private sentinelAssignment: NodeJS.Immediate | undefined;
   /** The cgroup path and the user ID of each deputy, by PID. */
   readonly deputyCgroups = new Map<number, { readonly cgroup: string; readonly user: number }>();
   /** Deputies that were killed individually, and not with their process group. */
@@ -260,6 +261,14 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     for (const deputyLink of this.deputies.values()) deputyLink.send(FRAME.quit);
   }
 
+  // Hundreds of deputies can exit at once, and each assignment reads all remaining deputies.
+  private scheduleSentinels(): void {
+    this.sentinelAssignment ??= setImmediate(() => {
+      this.sentinelAssignment = undefined;
+      if (!this.closed) this.assignSentinels();
+    });
+  }
+
   // Picks one deputy per process group to run a sentinel. Deputies that already run one are considered first,
   // so that no group gets two.
   private assignSentinels(): void {
@@ -363,7 +372,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       this.registerDeputy(pid, sentinel);
     } else {
       this.emit('ended', pid, status, triesSentinel);
-      if (hadSentinel) this.assignSentinels();
+      if (hadSentinel) this.scheduleSentinels();
     }
   }
 

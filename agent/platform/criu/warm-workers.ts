@@ -10,7 +10,7 @@ import type { Failpoints } from '../daemon/failpoints';
 import type { GuestNamespace } from '../linux/guest-namespace';
 import { toOwner, treeUser } from '../linux/proc/credentials';
 import { listPids, readStatusText } from '../linux/proc/proc';
-import { isRootHelperWith } from '../linux/proc/process-ref';
+import { readRootHelperArguments } from '../linux/proc/process-ref';
 import type { NodeProcess } from '../linux/process-table';
 import { ANSWERS_FILE } from './image-prctl';
 import { renderSkipFile, type LazyProcess } from './lazy-pages';
@@ -152,10 +152,13 @@ function removeSkipFiles(file: string): void {
     if (other === name || other.startsWith(`${name}.`)) rmSync(join(dirname(file), other), { force: true });
 }
 
-/** Whether a CRIU dump worker for the tree exists. A previous agent may have started the worker. */
-export function isBeingDumped(runDirectory: string, pid: number): boolean {
-  const variable = skipVariable(skipFileOf(runDirectory, pid));
-  return listPids().some((worker) => isRootHelperWith(worker, variable));
+/**
+ * Returns those of the trees `pids` for which a CRIU dump worker exists. A previous agent may have started the
+ * worker. Reads every process of the node, so ask about all trees at once.
+ */
+export function findTreesBeingDumped(runDirectory: string, pids: readonly number[]): ReadonlySet<number> {
+  const found = new Set(pids.length === 0 ? [] : listPids().flatMap(readRootHelperArguments));
+  return new Set(pids.filter((pid) => found.has(skipVariable(skipFileOf(runDirectory, pid)))));
 }
 
 /**

@@ -118,7 +118,11 @@ export class ProcessTable {
   hasMigrated: (pid: number) => boolean = () => false;
   /** The agent sets the budget and the limit after its recovery, which must see all processes. */
   budget: IdentificationBudget | undefined;
-  refreshLimit: Pick<RefreshLimit, 'run' | 'reset'> = { run: (refresh) => refresh(), reset: () => undefined };
+  refreshLimit: Pick<RefreshLimit, 'run' | 'runEventually' | 'reset'> = {
+    run: (refresh) => refresh(),
+    runEventually: (refresh) => Promise.resolve(refresh()),
+    reset: () => undefined,
+  };
 
   /**
    * `nativeDirectory` contains krg's helper programs. A program with the same name elsewhere counts as a
@@ -195,9 +199,14 @@ export class ProcessTable {
   /**
    * Refreshes as `refreshChanged` does, but always runs, lists /proc again, and checks every process. Use after a
    * freeze: fork(2) assigns a PID before the child appears in /proc, so an earlier listing can lack a child
-   * although no PID is new.
+   * although no PID is new. Waits for a later turn if the current turn is overloaded, because hundreds of freezes
+   * can end at once.
    */
-  refreshAfterFreeze(): void {
+  refreshAfterFreeze(): Promise<void> {
+    return this.refreshLimit.runEventually(() => this.listAndReadChanged());
+  }
+
+  private listAndReadChanged(): void {
     this.list();
     this.read((old) => this.hasNotRun(old));
   }
@@ -208,7 +217,7 @@ export class ProcessTable {
     let next: number | undefined = outerPid;
     for (let count = 0; next !== undefined && next !== 0 && count < MAX_ANCESTRY_READS; count++)
       next = this.readOne(next)?.parentOuterPid;
-    if (next !== 0) this.refreshAfterFreeze();
+    if (next !== 0) this.listAndReadChanged();
   }
 
   private startRefresh(): void {

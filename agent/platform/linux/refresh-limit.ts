@@ -15,11 +15,21 @@ export class RefreshLimit {
 
   /** Runs `refresh`, unless the current turn has reached the limit. */
   run(refresh: () => void): void {
-    if (this.count >= MAX_REFRESHES_PER_TURN && this.spentMs >= MAX_MS_PER_TURN) return;
+    if (this.isReached) return;
     if (this.count++ === 0) setImmediate(() => this.reset());
     const startMs = this.now();
     refresh();
     this.spentMs += this.now() - startMs;
+  }
+
+  /** Runs a `refresh` that must not be skipped: immediately, or else in the first turn that is below the limit. */
+  async runEventually(refresh: () => void): Promise<void> {
+    while (this.isReached) await new Promise((resolve) => setImmediate(resolve));
+    this.run(refresh);
+  }
+
+  private get isReached(): boolean {
+    return this.count >= MAX_REFRESHES_PER_TURN && this.spentMs >= MAX_MS_PER_TURN;
   }
 
   /** Lets the next refresh run. */

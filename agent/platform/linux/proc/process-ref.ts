@@ -139,11 +139,17 @@ export function wasStartedByUser(outerPid: number, uid: number): boolean {
  * helper of an earlier agent, and does not wait for a process that holds its mmap lock.
  */
 export function isRootHelperWith(outerPid: number, argument: string): boolean {
-  return (
-    readStatus(outerPid)?.uid === 0 && // spares most processes the slower reads
-    wasStartedByUser(outerPid, 0) &&
-    Buffer.from(readLockedFile(outerPid, 'cmdline') ?? '', 'latin1').includes(`\0${argument}\0`)
-  );
+  return readRootHelperArguments(outerPid).includes(argument);
+}
+
+/** Returns the arguments that `isRootHelperWith` searches. The result is empty unless root has started the process. */
+export function readRootHelperArguments(outerPid: number): string[] {
+  // The first check spares most processes the slower reads.
+  if (readStatus(outerPid)?.uid !== 0 || !wasStartedByUser(outerPid, 0)) return [];
+  return Buffer.from(readLockedFile(outerPid, 'cmdline') ?? '', 'latin1')
+    .toString()
+    .split('\0')
+    .slice(1, -1);
 }
 
 /** Whether a user other than root executed the process's current program, as with sudo. */
