@@ -1,14 +1,17 @@
 // Tests that an untrusted node cannot exhaust its home's CPU or memory by repeating frames on a relay.
-import { EventEmitter } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { Socket } from 'node:net';
+import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { budgetOf } from '../../agent/cluster/rpc/peer-budget';
 import { RelaySocket } from '../../agent/cluster/rpc/relay-socket';
+import { BarrierQueue } from '../../agent/migration/trees/barrier-queue';
 import { Guest } from '../../agent/migration/trees/guest';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
+import { FramedSocket } from '../../agent/platform/native/framed-socket';
 import { encodeFrame, FRAME, FrameReader, ReceivedFrame } from '../../agent/platform/native/frames';
 
 const payload = Buffer.from(Uint32Array.of(process.pid, 0).buffer);
@@ -25,6 +28,55 @@ test('charges an untrusted node the CPU time that its frames take', () => {
   socket.emit('data', encodeFrame(FRAME.stopped, payload));
   relay.close();
   expect(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0)).toBeGreaterThanOrEqual(costMs);
+});
+
+// In a tree with thousands of processes, one HELLO takes this long, because every deputy gets a copy.
+describe('frames that each take 30 ms', () => {
+  const numbers = [0, 1, 2, 3, 4];
+  const chunk = Buffer.concat(numbers.map((number) => encodeFrame(FRAME.hello, Buffer.of(number))));
+  const newStream = (): TLSSocket => {
+    const stream = new PassThrough();
+    return Object.assign(stream, { setNoDelay: () => stream }) as never;
+  };
+  let events: (number | 'turn')[];
+
+  function handle(frame: ReceivedFrame): void {
+    events.push(frame.payload.readUInt8(0));
+    setImmediate(() => events.push('turn'));
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30);
+  }
+
+  const oneFramePerTurn = numbers.flatMap((number) => [number, 'turn']);
+  beforeEach(() => (events = []));
+
+  test('are read from a relay in separate turns of the event loop, and none is lost at the end', async () => {
+    const stream = newStream();
+    const relay = new RelaySocket(stream, budgetOf({ id: 201, isUntrusted: true }), false);
+    relay.on('frame', handle);
+    stream.end(chunk);
+    await once(relay, 'close');
+    await nextTurn();
+    expect(events).toEqual(oneFramePerTurn);
+  });
+
+  test('are delivered in separate turns of the event loop after a barrier', async () => {
+    const queue = new BarrierQueue(() => Promise.resolve());
+    queue.add(new ReceivedFrame(FRAME.eof, [encodeFrame(FRAME.eof)]), () => undefined);
+    for (const frame of new FrameReader().push(chunk)) queue.add(frame, () => handle(frame));
+    while (events.length < oneFramePerTurn.length) await nextTurn();
+    expect(events).toEqual(oneFramePerTurn);
+  });
+
+  test("are read one at a time from each of a sender's sockets while the budget is overdrawn", async () => {
+    const stream = newStream();
+    const link = new FramedSocket(stream);
+    link.chargeTo({ measure: (work) => work(), delayMs: () => 60_000 });
+    const onFrame = jest.fn();
+    link.on('frame', onFrame);
+    stream.write(chunk);
+    await nextTurn();
+    expect(onFrame).toHaveBeenCalledTimes(1);
+  });
 });
 
 test('tells a deputy only once to keep O_APPEND, however often the exit is reported', async () => {

@@ -134,9 +134,8 @@ export class PeerBudget {
   }
 
   /** Runs `work`, which handles relay frames. A restricted peer can choose costly frames, so it pays in full. */
-  handleFrames(work: () => void): void {
-    if (this.limits.measuresFrames === true) this.measure(work, 0);
-    else work();
+  handleFrames<Value>(work: () => Value): Value {
+    return this.limits.measuresFrames === true ? this.measure(work, 0) : work();
   }
 
   /** Charges CPU time that was spent on the peer's behalf. */

@@ -49,12 +49,16 @@ export class RelaySocket extends FramedSocket {
    */
   isMachineReachable = false;
 
-  constructor(
-    socket: TLSSocket,
-    private readonly budget: PeerBudget,
-    isConnected = true,
-  ) {
+  constructor(socket: TLSSocket, budget: PeerBudget, isConnected = true) {
     super(socket.setNoDelay(true));
+    this.chargeTo({
+      measure: (work) => budget.handleFrames(work),
+      delayMs: () => Math.min(MAX_PAUSE_MS, budget.delayMs()),
+    });
+    socket.prependListener('data', () => {
+      this.hasReceived = true;
+      budget.charge(FRAME_COST_MS); // a chunk may complete no frame
+    });
     this.on('frame', (frame) => {
       budget.charge(FRAME_COST_MS);
       if (frame.type === FRAME.ping) this.reply(FRAME.pong);
@@ -113,16 +117,6 @@ export class RelaySocket extends FramedSocket {
     this.tree = { pid: tree.pid, generation: tree.generation };
     if (this.isAuthenticated) this.send(FRAME.join, encodeJoin(tree));
     return this;
-  }
-
-  protected override receive(chunk: Buffer): void {
-    this.hasReceived = true;
-    this.budget.handleFrames(() => super.receive(chunk));
-    this.budget.charge(FRAME_COST_MS); // a chunk may complete no frame
-    const delayMs = Math.min(MAX_PAUSE_MS, this.budget.delayMs());
-    if (delayMs === 0) return;
-    this.pause();
-    setTimeout(() => this.resume(), delayMs).unref();
   }
 
   /** Sends a frame that the peer has requested. Closes the relay if too many such frames are unsent. */

@@ -1,6 +1,7 @@
 // Holds back the frames of one direction of a relay until the receiver's file cache is current, so that a
 // program that learns of an event also sees the file changes that preceded the event.
 import { mayQueueGrow } from '../../cluster/rpc/heap-guard';
+import { TimeSlice } from '../../platform/daemon/time-slice';
 import { FRAME, type ReceivedFrame } from '../../platform/native/frames';
 import type { Barrier } from '../sandbox/file-barrier';
 
@@ -55,18 +56,20 @@ export class BarrierQueue {
     while (this.held.length > 0) {
       this.startedCount++;
       await this.barrier?.();
-      this.deliverDue();
+      await this.deliverDue();
     }
     this.isWaiting = false;
   }
 
-  private deliverDue(): void {
+  private async deliverDue(): Promise<void> {
     const { held } = this;
+    const slice = new TimeSlice();
     const end = held.findIndex(({ barrierCount }) => barrierCount > this.startedCount);
     for (const { bytes, deliver } of held.splice(0, end < 0 ? held.length : end)) {
-      if (this.held !== held) return; // a delivery has cleared the queue
+      if (this.held !== held) return; // the queue has been cleared
       this.heldBytes -= bytes;
       deliver();
+      await slice.yieldIfExpired();
     }
   }
 

@@ -32,20 +32,31 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   constructor(protected readonly socket: Socket) {
     super();
     coalesceQueuedChunks(socket);
-    socket.on('data', (chunk) =>
-      this.throttle === undefined ? this.receive(chunk) : this.throttle.run(() => this.receive(chunk)),
-    );
+    socket.on('data', (chunk) => this.receive(chunk));
     socket.on('close', () => this.emit('close'));
     socket.on('drain', () => this.emit('drain'));
     socket.on('error', () => socket.destroy()); // owners act on the 'close' event that follows
   }
 
-  protected receive(chunk: Buffer): void {
-    countForwardedBytes(chunk.length);
+  // A chunk can hold 13,000 frames, and one frame can cause work for each process of a tree. The frames that do
+  // not fit into the time slice therefore go back into the socket, which the throttle has paused.
+  private receive(chunk: Buffer): void {
+    const emitFrames = (hasTime: () => boolean): number => this.emitFrames(chunk, hasTime);
+    const consumed = this.throttle?.runSlice(emitFrames) ?? emitFrames(() => true);
+    countForwardedBytes(consumed);
+    if (consumed < chunk.length) this.socket.unshift(chunk.subarray(consumed));
+  }
+
+  // Returns the number of bytes consumed.
+  private emitFrames(chunk: Buffer, hasTime: () => boolean): number {
     try {
-      for (const frame of this.reader.push(chunk)) this.emit('frame', frame);
+      return this.reader.read(chunk, (frame) => {
+        this.emit('frame', frame);
+        return hasTime();
+      });
     } catch (error) {
       this.socket.destroy(error as Error); // the framing is lost; a new connection starts clean
+      return chunk.length;
     }
   }
 

@@ -88,24 +88,32 @@ function readFrameLength(header: Buffer, offset: number): number {
   return 4 + length;
 }
 
-/**
- * Splits a byte stream into frames. `push` returns the frames that a chunk completes, and throws on an
- * invalid length or on more than `MAX_FRAMES_PER_CHUNK` frames.
- */
+/** Splits a byte stream into frames. Both methods throw on an invalid length. */
 export class FrameReader {
   private pieces: Buffer[] = [];
   private bufferedBytes = 0;
   private frameLength: number | undefined; // of the current frame; undefined until its header is complete
 
+  /** Returns the frames that a chunk completes. Also throws on more than `MAX_FRAMES_PER_CHUNK` frames. */
   push(chunk: Buffer): ReceivedFrame[] {
     const frames: ReceivedFrame[] = [];
-    for (let offset = 0; offset < chunk.length;) {
-      if (frames.length === MAX_FRAMES_PER_CHUNK)
-        throw new Error(`the data has more than ${MAX_FRAMES_PER_CHUNK} frames`);
-      offset += this.consume(chunk, offset);
-      if (this.bufferedBytes === this.frameLength) frames.push(this.finishFrame());
-    }
+    if (this.read(chunk, (frame) => frames.push(frame) < MAX_FRAMES_PER_CHUNK) < chunk.length)
+      throw new Error(`the data has more than ${MAX_FRAMES_PER_CHUNK} frames`);
     return frames;
+  }
+
+  /**
+   * Passes the frames that a chunk completes to `onFrame`, until `onFrame` returns false.
+   *
+   * @returns the number of bytes consumed; the caller must pass the rest of the chunk again
+   */
+  read(chunk: Buffer, onFrame: (frame: ReceivedFrame) => boolean): number {
+    let offset = 0;
+    while (offset < chunk.length) {
+      offset += this.consume(chunk, offset);
+      if (this.bufferedBytes === this.frameLength && !onFrame(this.finishFrame())) break;
+    }
+    return offset;
   }
 
   private consume(chunk: Buffer, offset: number): number {
