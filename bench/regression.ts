@@ -23,6 +23,11 @@ const WARM_UP_ROUNDS = 2;
 const LISTED_FILES = 5000;
 /** The size of the file for which fixtures/files.py reports MB/s. */
 const LARGE_FILE_MB = (256 * 2 ** 20) / 1e6;
+/**
+ * A virtual machine may return its free pages to the hypervisor, and the next use of those pages is slow. Without
+ * this step, a large write takes twice as long or not, depending on when the previous round released its cache.
+ */
+const TOUCH_FREE_MEMORY = `python3 -c 'b"x" * (1536 << 20)'`;
 /** The workloads of fixtures/files.py that report milliseconds. */
 const FILE_WORKLOADS = {
   load: "Python's `import ssl, json, asyncio`, warm cache",
@@ -49,6 +54,7 @@ async function installFileWorkloads(lab: UserLab): Promise<void> {
 async function prepareThroughput(lab: UserLab): Promise<() => Promise<Round>> {
   await installFileWorkloads(lab);
   return async () => {
+    await lab.shell(TOUCH_FREE_MEMORY);
     const output = await lab.shell('krgrun --node n2 python3 files.py write read; rm big');
     const [writeMs = NaN, readMs = NaN] = output
       .split('\n')
