@@ -677,6 +677,7 @@ async function serve(
     await netboot.close();
     await gossip.stop();
     for (const listener of [socketListener, localService, peerServer, membership]) listener.close();
+    agent.remoteTrees.flushRecords();
   };
 }
 
@@ -752,7 +753,6 @@ function periodicWork(
     },
     // Bounds how long a change of a deputy's attributes takes to reach the guest.
     { intervalMs: 1000, work: () => attributeSync.poll() },
-    { intervalMs: 1000, work: () => attributeSync.saveNextBaseline() },
     { intervalMs: 2000, work: () => homeLimits.poll(), isActive: () => remoteTrees.all().length > 0 },
     { intervalMs: 1000, work: () => remoteTrees.check(awakeMs()) },
     { intervalMs: 1000, work: () => orphans.check(awakeMs()) },

@@ -442,6 +442,13 @@ export const MIGRATION_REFUSALS = {
     summary: "A tainted tree's record would take too much of the target's memory.",
     remedy: 'Try again when the tree has fewer processes.',
   },
+  'export-list-too-large': {
+    kind: 'not-permitted',
+    message: ({ count, limit }: { count: number; limit: number }) =>
+      `the tree uses ${count} files, and the list of their paths exceeds the limit of ${limit} bytes for an untrusted node`,
+    summary: "The list of a tree's files is too long for the sandbox on an untrusted node.",
+    remedy: 'Choose a trusted node, or try again when the tree has fewer open files.',
+  },
   'too-many-tainted-orphans': {
     kind: 'not-permitted',
     message: ({ pid, count }: { pid: number; count: number }) =>

@@ -1,5 +1,6 @@
 // Decides which of the home node's files a restricted file server exports, and which of those files the
 // sandbox may write. native/homefs/home/exports.h describes how the kernel enforces the list. No I/O.
+import { refusal, RefusalError } from '../../../proto/errors';
 import type { Export } from '../../platform/native/control';
 
 /** A file or directory that a restricted sandbox can reach. */
@@ -13,6 +14,8 @@ export interface UsedFile {
 
 // Only the tree's own entries appear in these directories; see native/homefs/home/temp-broker.h.
 const TEMP_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'];
+// The list is part of the tree's home record, which the agent keeps in its heap and rewrites on its main thread.
+const MAX_LIST_BYTES = 1 << 20;
 const WRITING_USES = new Set(['cwd', 'open-cwd', 'written', 'appended', 'shared']);
 
 /**
@@ -21,6 +24,7 @@ const WRITING_USES = new Set(['cwd', 'open-cwd', 'written', 'appended', 'shared'
  *
  * @param inherited the exports of the tree's previous restricted sandbox. An untrusted node has controlled such
  *   a tree, so the tree's `files` do not count, and each path must still lead to the same inode.
+ * @throws {RefusalError} if the tree's files need more than 1 MiB in a record
  */
 export function requestedExports(
   publicDirectories: readonly string[],
@@ -29,13 +33,24 @@ export function requestedExports(
 ): ExportedPath[] {
   const request = (access: ExportedPath['access'], paths: readonly string[]): ExportedPath[] =>
     paths.map((path) => ({ path, access }));
-  const own =
-    inherited ??
-    files.flatMap(({ path, use = '' }) => (path === undefined ? [] : { path, access: accessFor(use) }));
+  const own = inherited ?? exportsOf(files);
   return mergeExports(
     request('READ_ONLY', publicDirectories),
     ancestorsFirst([...request('PATH_ONLY', TEMP_DIRECTORIES), ...own]),
   );
+}
+
+function exportsOf(files: readonly UsedFile[]): ExportedPath[] {
+  const exports = mergeExports(
+    files.flatMap(({ path, use = '' }) => (path === undefined ? [] : { path, access: accessFor(use) })),
+    [],
+  );
+  let bytes = 0;
+  if (exports.some((item) => (bytes += Buffer.byteLength(JSON.stringify(item))) > MAX_LIST_BYTES))
+    throw new RefusalError(
+      refusal('export-list-too-large', { count: exports.length, limit: MAX_LIST_BYTES }),
+    );
+  return exports;
 }
 
 function accessFor(use: string): ExportedPath['access'] {

@@ -326,7 +326,7 @@ export class FileServers {
     const merged = mergeExports(server.exportedPaths, granted);
     if (merged.length === server.exportedPaths.length) return granted;
     server.exportedPaths = merged;
-    const record = this.recordStore.readAll().find((item) => item.number === number);
+    const record = this.recordStore.get(number);
     if (record !== undefined) this.recordStore.write(number, { ...record, exportedPaths: merged });
     const acknowledged = link.expect([FRAME.exportPaths], RPC_TIMEOUT_MS);
     link.send(FRAME.exportPaths);
@@ -655,7 +655,7 @@ export class FileServers {
       if (!this.isClosing) enforceExit(server);
     });
     server.link.send(FRAME.fence);
-    const record = this.recordStore.readAll().find(({ number }) => number === server.number);
+    const record = this.recordStore.get(server.number);
     if (record !== undefined) this.recordStore.write(server.number, { ...record, isFenced: true });
     return server.fencing;
   }
@@ -864,7 +864,7 @@ export class FileServers {
    */
   sandboxIdOf(pid: number): string | undefined {
     const number = this.numberOf(pid);
-    const record = this.recordStore.readAll().find((item) => item.number === number);
+    const record = number === undefined ? undefined : this.recordStore.get(number);
     return record === undefined ? undefined : idOf(record);
   }
 

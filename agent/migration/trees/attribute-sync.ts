@@ -35,8 +35,6 @@ export class AttributeSync {
   >();
   /** One request at a time per node and user, so that a user or a silent node delays nobody else. */
   private readonly queues = new KeyedMutex();
-  /** The trees whose baseline is newer in memory than on disk, oldest first. */
-  private readonly unsaved = new Set<RemoteTree>();
   private nextFullCheck = 0;
 
   constructor(
@@ -61,21 +59,6 @@ export class AttributeSync {
     this.nextFullCheck += FULL_CHECKS_PER_POLL;
     if (this.nextFullCheck >= index) this.nextFullCheck = 0;
     if (sends.size > 0) await settlesWithin(Promise.all(sends), RPC_TIMEOUT_MS);
-  }
-
-  /**
-   * Writes the changed baseline of at most one tree to disk. Each write blocks the agent for two fsyncs, and a
-   * user can change hundreds of deputies per poll. After a crash, the next agent compares a deputy with the older
-   * baseline, and sends the differences again.
-   */
-  saveNextBaseline(): void {
-    const { remoteTrees } = this.agent;
-    for (const tree of this.unsaved) {
-      this.unsaved.delete(tree);
-      if (remoteTrees.get(tree.record.pid) !== tree) continue;
-      remoteTrees.commit(tree.record);
-      return;
-    }
   }
 
   // A deputy has the attributes of its baseline only once it accepts connections; see `asDeputy`.
@@ -121,8 +104,9 @@ export class AttributeSync {
       confirmed[pid] = current;
     }
     if (Object.keys(confirmed).length === 0) return;
-    tree.record = { ...tree.record, attributes: { ...tree.record.attributes, ...confirmed } };
-    this.unsaved.add(tree);
+    // After a crash, the next agent may compare a deputy with an older baseline, and then repeats the changes.
+    const attributes = { ...tree.record.attributes, ...confirmed };
+    this.agent.remoteTrees.update(tree, { ...tree.record, attributes });
   }
 
   // Returns false if the changes must be sent again. During a migration, the source may apply the changes to a

@@ -45,7 +45,7 @@ export class LimitSync {
     const answer = await peers.call(node, 'SetLimits', request, RPC_TIMEOUT_MS);
     const isCurrent = remoteTrees.get(pid) === tree && tree.record.generation === generation;
     if (answer.ok && answer.value.refusal === null && isCurrent)
-      remoteTrees.commit({ ...tree.record, limits });
+      remoteTrees.update(tree, { ...tree.record, limits });
   }
 
   /** Handles a SetLimits request from the home node of a tree that runs on this node. */

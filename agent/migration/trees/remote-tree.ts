@@ -145,10 +145,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   isReplayBufferFull = false;
   /** The PIDs that were killed before the checkpoint in progress. */
   killedBeforeCheckpoint: readonly number[] = [];
-  /** The Terminate requests that await a reply, by `PID.GENERATION`. */
-  readonly exitReports = new Map<string, Promise<boolean>>();
-  /** The periodic check is sending the exit reports that have had no reply. */
-  isRepeatingExitReports = false;
+  /** The latest loop that reports the ends of deputies to the remote node, and whether that loop still runs. */
+  exitReports = Promise.resolve();
+  isReportingExits = false;
   /** Set from the `gone` event until the relay is up again. */
   gone: { readonly generation: number; readonly reason: string } | undefined;
   /** True if the guest is gone and the deputies are being killed. */

@@ -17,6 +17,7 @@ import {
 } from '../protocol/home-record';
 import type { RelayBarriers } from '../sandbox/tree-barriers';
 import { isSignalExit, RemoteTree, type FailureTimeouts } from './remote-tree';
+import { DeferredWrites } from '../../platform/daemon/deferred-writes';
 import type { Journal, Logger } from '../../platform/daemon/log';
 import { describeStatus } from '../../platform/native/frames';
 import { AppendedFiles } from '../../platform/native/open-files';
@@ -43,6 +44,7 @@ const POLL_INTERVAL_MS = 100;
 export class RemoteTrees {
   private readonly recordStore: RecordStore<HomeRecord>;
   private readonly trees = new Map<number, RemoteTree>();
+  private readonly deferredWrites = new DeferredWrites<RemoteTree>((tree) => this.writeIfTracked(tree));
   private readonly lockedPids = new Set<number>();
   /**
    * Set by the drain while this node is being removed from the cluster. No migration or launch to another node
@@ -277,6 +279,29 @@ export class RemoteTrees {
   }
 
   /**
+   * Like `commit`, but the write may happen later, and a failure is only logged. Use for changes that a restarted
+   * agent discovers again, and whose number a user or a remote node chooses.
+   */
+  update(tree: RemoteTree, record: HomeRecord): void {
+    tree.record = record;
+    this.deferredWrites.add(tree);
+  }
+
+  /** Completes the writes that `update` has deferred. Call before the agent exits. */
+  flushRecords(): void {
+    this.deferredWrites.flush();
+  }
+
+  private writeIfTracked(tree: RemoteTree): void {
+    const { pid } = tree.record;
+    try {
+      if (this.trees.get(pid) === tree) this.recordStore.write(pid, tree.record);
+    } catch (error) {
+      this.log.error({ pid, error: String(error) }, "cannot write the tree's record");
+    }
+  }
+
+  /**
    * Prepares for a checkpoint: the tree's deputies keep all stream data from now on, for replay after a
    * restart.
    */
@@ -435,7 +460,7 @@ export class RemoteTrees {
       this.journal.add('note', `${pid} (${record.comm}) on ${this.peers.name(record.node)} ${outcome}`);
     if (withGroup) this.groupKilledTrees.add(tree);
     const remaining = withoutProcess(record, pid, status, withGroup);
-    this.commit(remaining);
+    this.update(tree, remaining);
     if (pid === record.pid && record.suspension !== undefined) this.endSuspended(tree);
     await this.reportExits(tree);
     // The last deputy may be a child's, which gets status 0 once the root's death has ended its guest.
@@ -491,30 +516,31 @@ export class RemoteTrees {
   // has ended, the record is removed, and a remote node that missed the report kills the whole tree when it
   // next queries this node. The parent has seen the kill long before, and may have run the command again, so the
   // file changes that the tree requests in the meantime are rejected.
-  private async reportExits(tree: RemoteTree): Promise<void> {
-    const unreported: number[] = [];
-    const ended = killsToReport(tree.record);
-    for (const processPid of ended)
-      if (!(await this.reportExit(tree, processPid))) unreported.push(processPid);
+  //
+  // Concurrent callers share one loop, because only the reply to the first request has the tree's totals, and a
+  // later reply could arrive first.
+  private reportExits(tree: RemoteTree): Promise<void> {
+    if (!tree.isReportingExits) tree.exitReports = this.sendExits(tree);
+    return tree.exitReports;
+  }
+
+  private async sendExits(tree: RemoteTree): Promise<void> {
+    const isAnswered = new Map<number, boolean>();
+    const findNext = (): number | undefined => killsToReport(tree.record).find((pid) => !isAnswered.has(pid));
+    tree.isReportingExits = true;
+    try {
+      for (let next = findNext(); next !== undefined; next = findNext())
+        isAnswered.set(next, await this.sendExit(tree, next));
+    } finally {
+      tree.isReportingExits = false;
+    }
     const { pid, pids, killed = [] } = tree.record;
     if (pids.length > 0) return;
-    // If the root ended during the loop, the root's own report removes the record, after receiving the totals.
-    if (!ended.includes(pid) && killsToReport(tree.record).includes(pid)) return;
-    if (unreported.includes(pid) && killed.includes(pid)) await this.fenceFiles(tree.record);
+    if (isAnswered.get(pid) === false && killed.includes(pid)) await this.fenceFiles(tree.record);
     this.forget(tree);
   }
 
-  // Returns false if the remote node did not answer. Concurrent callers share one request, because only the reply to
-  // the first request has the tree's totals, and a later reply could arrive first.
-  private reportExit(tree: RemoteTree, processPid: number): Promise<boolean> {
-    const { exitReports, record } = tree;
-    const key = `${processPid}.${record.generation}`;
-    const report =
-      exitReports.get(key) ?? this.sendExit(tree, processPid).finally(() => exitReports.delete(key));
-    exitReports.set(key, report);
-    return report;
-  }
-
+  // Returns false if the remote node did not answer.
   private async sendExit(tree: RemoteTree, processPid: number): Promise<boolean> {
     const { node, pid, pids, generation, killedGroups } = tree.record;
     const request = {
@@ -528,8 +554,8 @@ export class RemoteTrees {
     const { record } = tree;
     if (processPid === pid) this.publishTotals(record, reply.value);
     // During a migration, the source may have killed the process after the dump, so `check` repeats the report.
-    if (record.generation === generation && !this.lockedPids.has(pid) && this.trees.get(pid) === tree)
-      this.commit({
+    if (record.generation === generation && !this.lockedPids.has(pid))
+      this.update(tree, {
         ...record,
         unreportedKills: record.unreportedKills?.filter((other) => other !== processPid) ?? [],
       });
@@ -557,13 +583,10 @@ export class RemoteTrees {
   }
 
   private repeatExitReports(tree: RemoteTree): void {
-    if (tree.isRepeatingExitReports) return;
-    tree.isRepeatingExitReports = true;
-    void this.reportExits(tree)
-      .catch((error: unknown) =>
-        this.log.error({ pid: tree.record.pid, error: String(error) }, 'cannot report exits'),
-      )
-      .finally(() => (tree.isRepeatingExitReports = false));
+    if (tree.isReportingExits) return;
+    void this.reportExits(tree).catch((error: unknown) =>
+      this.log.error({ pid: tree.record.pid, error: String(error) }, 'cannot report exits'),
+    );
   }
 
   // The previous node may still hold a frozen copy, if the earlier agent died before sending Discard.

@@ -55,3 +55,11 @@ test('reads each export once, however many paths a checkpoint lists', () => {
   expect(['/tmp/own/a', '/tmp/owner', '/tmp'].map(isExported)).toEqual([true, false, false]);
   expect(readPath).toHaveBeenCalledTimes(1);
 });
+
+test('refuses files whose paths would bloat the home record, and counts each file once', () => {
+  // JSON needs six bytes for each control character.
+  const fileAt = (index: number): { path: string } => ({ path: `/data/${'\x01'.repeat(3800)}/${index}` });
+  const indexes = [...Array(100).keys()];
+  expect(() => requestedExports([], indexes.map(fileAt), undefined)).toThrow('uses 100 files');
+  expect(() => requestedExports([], indexes.fill(0).map(fileAt), undefined)).not.toThrow();
+});

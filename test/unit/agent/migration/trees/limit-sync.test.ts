@@ -31,10 +31,10 @@ async function sentLimits(
     { remote_timeout_s: 60 },
     {} as never,
   );
-  const commit = (next: HomeRecord): void => void (tree.record = next);
+  const update = (_tree: unknown, next: HomeRecord): void => void (tree.record = next);
   const homeLimits = new LimitSync(
     {
-      remoteTrees: { all: () => [tree], get: () => tree, commit },
+      remoteTrees: { all: () => [tree], get: () => tree, update },
       cgroups: { pathOf: () => '/user.slice', limitsAt: () => current },
       peers: { call },
     } as never,

@@ -1,6 +1,8 @@
 // Tests the Terminate requests that the home node sends after a tree's deputies have ended.
+import { join } from 'node:path';
 import { setImmediate as immediate } from 'node:timers/promises';
 import { RemoteTrees } from '../../../../../agent/migration/trees/remote-trees';
+import { RecordStore, type HomeRecord } from '../../../../../agent/platform/daemon/record-store';
 import { eventually } from '../../../../helpers/eventually';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
@@ -110,4 +112,50 @@ test("checks other trees for failed nodes while one tree's node withholds a repl
   trees.check(0);
 
   expect(checkNodeFailure).toHaveBeenCalledTimes(1);
+});
+
+describe('when 100 deputies end at once, and each write of the record takes 30 ms', () => {
+  const children = Array.from({ length: 100 }, (_, index) => CHILD + index);
+  const readRecord = (): HomeRecord | undefined =>
+    new RecordStore<HomeRecord>(join(scratch.path, 'homes'), 'power').get(ROOT);
+  let [trees, writeCount, callCount] = [undefined as RemoteTrees | undefined, 0, 0];
+
+  beforeEach(() => {
+    [writeCount, callCount] = [0, 0];
+    // The node is unreachable, and the failures are staggered.
+    trees = newTrees(() => (callCount++, immediate({ ok: false })));
+    const tree = trees.commit({ pid: ROOT, pids: [ROOT, ...children], generation: 1, channels: [] } as never);
+    const { write } = RecordStore.prototype;
+    jest.spyOn(RecordStore.prototype, 'write').mockImplementation(function (this: unknown, ...args) {
+      writeCount++;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30);
+      write.apply(this, args);
+    });
+    for (const pid of children) tree.emit('ended', pid, undefined, true);
+  });
+
+  afterEach(async () => {
+    await trees?.get(ROOT)?.exitReports;
+    jest.restoreAllMocks();
+    trees?.flushRecords();
+  });
+
+  test('writes the record only a few times in that turn, and completes the record later', async () => {
+    expect(writeCount).toBeLessThan(10);
+    await eventually(
+      () => Promise.resolve(readRecord()?.pids),
+      (pids) => pids?.length === 1,
+      30_000,
+    );
+  });
+
+  test('completes the record before the agent exits', () => {
+    trees?.flushRecords();
+    expect(readRecord()?.killed).toEqual(children);
+  });
+
+  test('reports each deputy once', async () => {
+    await trees?.get(ROOT)?.exitReports;
+    expect(callCount).toBe(children.length);
+  });
 });
