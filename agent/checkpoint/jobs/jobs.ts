@@ -33,7 +33,7 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { every } from '../../platform/daemon/ticker';
 import { bootTimeMs, startedMs } from '../../platform/linux/proc/clocks';
 import { readBootId } from '../../platform/linux/proc/machine';
-import { readStat, readStatus } from '../../platform/linux/proc/proc';
+import { isZombie, readStat, readStatus } from '../../platform/linux/proc/proc';
 import { wasStartedByUser } from '../../platform/linux/proc/process-ref';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { createAncestorSearch } from '../../platform/linux/ancestor-search';
@@ -567,7 +567,7 @@ export class Jobs {
 
   private isProcessAlive({ record: { pid, bootId, startTicks } }: Job): boolean {
     const stat = readStat(pid);
-    return bootId === this.bootId && stat?.startTicks === startTicks && stat.state !== 'Z';
+    return bootId === this.bootId && stat?.startTicks === startTicks && !isZombie(stat);
   }
 
   // Removes a job once its process has been missing in two consecutive polls. When a machine goes down, its

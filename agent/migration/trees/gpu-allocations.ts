@@ -8,7 +8,7 @@ import { RecordStore } from '../../platform/daemon/record-store';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { findGpuFiles, GpuDetector, type Gpu, type GpuFiles } from '../../platform/linux/gpus';
 import type { FileUser } from '../../platform/linux/proc/credentials';
-import { attempt, readStat } from '../../platform/linux/proc/proc';
+import { attempt, isZombie, readStat } from '../../platform/linux/proc/proc';
 import type { StartedProcess } from '../../platform/linux/proc/process-ref';
 import type { UserFiles } from '../../platform/native/user-files';
 
@@ -135,7 +135,7 @@ export class GpuAllocations {
 
   private hasProcesses({ process, cgroup }: GpuHolder): boolean {
     const stat = process && readStat(process.outerPid);
-    if (stat !== undefined && stat.startTicks === process?.startTicks && stat.state !== 'Z') return true;
+    if (stat !== undefined && stat.startTicks === process?.startTicks && !isZombie(stat)) return true;
     return cgroup !== undefined && Cgroups.isPopulated(this.agent.cgroups.path(cgroup));
   }
 

@@ -6,7 +6,7 @@ import { isForkedByGuest } from '../../cluster/rpc/process-claims';
 import type { AgentContext } from '../../context';
 import type { Guest } from './guest';
 import type { EnclosingGuest } from './guests';
-import { readStatus } from '../../platform/linux/proc/proc';
+import { isZombie, readStatus } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 
 type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid' | 'kind'>;
@@ -31,7 +31,7 @@ export function hasForeignPid(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   process: NodeProcess,
 ): boolean {
-  if (process.kind !== 'guest' || isForkedByGuest(process.pid) || process.stat.state === 'Z') return false;
+  if (process.kind !== 'guest' || isForkedByGuest(process.pid) || isZombie(process.stat)) return false;
   return enclosingGuestOf(agent, process)?.record.pids.includes(process.pid) === false;
 }
 

@@ -8,7 +8,7 @@ import type { AgentContext } from '../../context';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { RecordStore, type HomeRecord } from '../../platform/daemon/record-store';
 import { Cgroups } from '../../platform/linux/cgroups';
-import { attempt, isKrgrun, readStat, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
+import { attempt, isKrgrun, isZombie, readStat, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { StartedProcess } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import {
@@ -340,7 +340,7 @@ function markPartial(account: Account): void {
 
 function isRunning({ outerPid, startTicks }: StartedProcess): boolean {
   const stat = readStat(outerPid);
-  return stat?.startTicks === startTicks && (stat.state !== 'Z' || stat.threads > 1);
+  return stat?.startTicks === startTicks && !isZombie(stat);
 }
 
 function union<T>(first: readonly T[], second: readonly T[]): T[] {

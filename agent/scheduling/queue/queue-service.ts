@@ -20,7 +20,7 @@ import type { AgentContext } from '../../context';
 import { findOneWayNodes } from '../../migration/source/required-cpu-features';
 import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 import { RecordStore } from '../../platform/daemon/record-store';
-import { attempt, isKrgrun, readProcLink, readStat } from '../../platform/linux/proc/proc';
+import { attempt, isKrgrun, isZombie, readProcLink, readStat } from '../../platform/linux/proc/proc';
 import type { StartedProcess } from '../../platform/linux/proc/process-ref';
 import { QUEUED_COMM, type NodeProcess } from '../../platform/linux/process-table';
 import type { Balancer } from '../balancing/balancer';
@@ -363,7 +363,7 @@ export class QueueService {
     const nowMs = performance.now();
     for (const [pid, tracked] of this.jobs) {
       const stat = this.agent.table.byOuterPid(tracked.outerPid)?.stat;
-      const isListed = stat?.startTicks === tracked.startTicks && stat.state !== 'Z';
+      const isListed = stat?.startTicks === tracked.startTicks && !isZombie(stat);
       const hasMissedTurn = nowMs > (tracked.grant?.deadlineMs ?? nowMs);
       if (hasMissedTurn) this.queue.chargeMissedTurn(pid, nowMs);
       if (hasMissedTurn || (!isListed && !isAlive(tracked))) this.forget(pid);
@@ -430,7 +430,7 @@ function readPipe(outerPid: number, fd: number): string | undefined {
 
 function isAlive(process: StartedProcess | undefined): boolean {
   const stat = process && readStat(process.outerPid);
-  return stat !== undefined && stat.startTicks === process?.startTicks && stat.state !== 'Z';
+  return stat !== undefined && stat.startTicks === process?.startTicks && !isZombie(stat);
 }
 
 // The user could have made the process execute a setuid program, which the user may not signal.

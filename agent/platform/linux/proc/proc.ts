@@ -217,6 +217,11 @@ export function parseStat(text: string): ProcStat {
   };
 }
 
+/** Returns whether all threads have exited. A running process has state Z too, once its main thread has exited. */
+export function isZombie({ state, threads }: Pick<ProcStat, 'state' | 'threads'>): boolean {
+  return state === 'Z' && threads <= 1;
+}
+
 /** Reads /proc/PID/stat. The fields of a stalled process can be outdated; see `readStatText`. */
 export function readStat(pid: number): ProcStat | undefined {
   const text = readStatText(pid);

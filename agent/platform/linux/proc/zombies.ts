@@ -1,6 +1,6 @@
 // Reads the exit statuses of a process's zombies, the children that have exited and have not been reaped.
 import { readLockedFile } from './exec-locked-entries';
-import { attempt, listTasks, parseStat, readStatus } from './proc';
+import { attempt, isZombie, listTasks, parseStat, readStatus } from './proc';
 import { readProcFile } from './read-text';
 
 const CORE_DUMP_FLAG = 0x80; // WCOREDUMP
@@ -27,8 +27,7 @@ export function readZombies(parentOuterPid: number): Zombie[] {
 function readZombie(outerPid: number): Zombie | undefined {
   const text = readLockedFile(outerPid, 'stat');
   if (text === undefined) return undefined;
-  const { state, threads } = parseStat(text);
-  if (state !== 'Z' || threads > 1) return undefined;
+  if (!isZombie(parseStat(text))) return undefined;
   const status = Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[52 - 3]); // field 52 of proc(5)
   return { outerPid, innerPid: readStatus(outerPid)?.nsPids.at(-1) ?? outerPid, status };
 }
