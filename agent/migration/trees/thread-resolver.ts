@@ -94,10 +94,7 @@ export class ThreadResolver {
   async findFirstNodes(ids: readonly number[]): Promise<(number | undefined)[]> {
     const { peers } = this.agent;
     const nodes = ids.map((id) => responsibleNodeOf(this.agent, id));
-    const doubtful = ids.flatMap((id, index) => {
-      const node = nodes[index];
-      return node !== undefined && isForkedByGuest(id) && !peers.isTrusted(node) ? { id, index } : [];
-    });
+    const doubtful = ids.flatMap((id, index) => (this.needsSearchFirst(id) ? { id, index } : []));
     const searches = doubtful.length === 0 ? [] : await this.resolveInCluster(doubtful.map(({ id }) => id));
     for (const [position, { index }] of doubtful.entries()) {
       const search = searches[position];
@@ -105,6 +102,12 @@ export class ThreadResolver {
       if (node !== undefined && peers.isTrusted(node)) nodes[index] = node;
     }
     return nodes;
+  }
+
+  /** Returns whether `findFirstNodes` searches the cluster for this ID. */
+  needsSearchFirst(id: number): boolean {
+    const node = responsibleNodeOf(this.agent, id);
+    return node !== undefined && isForkedByGuest(id) && !this.agent.peers.isTrusted(node);
   }
 
   private processOf(tid: number): number {
