@@ -136,6 +136,7 @@ describe('an idle relay', () => {
   });
 
   afterEach(() => {
+    jest.restoreAllMocks();
     jest.useRealTimers();
     peerSocket.destroy();
     relay.close();
@@ -150,6 +151,8 @@ describe('an idle relay', () => {
   }
 
   test('is closed when the peer floods it with pings', async () => {
+    // With a stopped clock, the time slice never ends, so that no reply is sent between the pings.
+    jest.spyOn(performance, 'now').mockReturnValue(performance.now());
     peerSocket.on('error', () => undefined).write(Buffer.alloc(5 * 10_000, encodeFrame(FRAME.ping)));
     await nextEvent(relay, 'close');
     expect(relay.closed).toBe(true);
