@@ -4,6 +4,10 @@
 #include "lib/errors.h"
 
 #include <stdlib.h>
+#include <unistd.h>
+
+/* A request can list every thread or descriptor of a large tree, and so exceed the usual size of a frame. */
+enum { REQUEST_MAX_BYTES = 64 << 20 };
 
 void *unpack_control(const ProtobufCMessageDescriptor *descriptor, const struct frame *frame) {
     void *message = protobuf_c_message_unpack(descriptor, NULL, frame->size, frame->payload);
@@ -43,4 +47,16 @@ bool send_control(int fd, enum frame_type type, const void *message) {
     bool is_sent = send_frame(fd, type, bytes, size);
     free(bytes);
     return is_sent;
+}
+
+void *read_helper_request(const ProtobufCMessageDescriptor *descriptor) {
+    struct frame frame;
+    if (!receive_frame(STDIN_FILENO, REQUEST_MAX_BYTES, &frame) || frame.type != FRAME_HELPER_REQUEST)
+        die(EXIT_USAGE, "expected a %s message on standard input; this program is internal to krgd",
+            descriptor->name);
+    return unpack_or_die(descriptor, &frame);
+}
+
+void write_reply(const void *message) {
+    if (!send_control(STDOUT_FILENO, FRAME_HELPER_REPLY, message)) die(EXIT_REFUSED, "cannot reply: %m");
 }

@@ -34,6 +34,16 @@ void queue_control(struct connection *connection, enum frame_type type, const vo
 /* Like send_frame(), with `message` as the payload. NULL stands for an empty payload. */
 bool send_control(int fd, enum frame_type type, const void *message);
 
+/*
+ * Waits for a HELPER_REQUEST frame on standard input, and returns its message for free_control(). Reads
+ * nothing beyond that frame. Exits with an error message if the input ends early or is malformed.
+ */
+#define READ_REQUEST(name) ((CONTROL_TYPE(name) *)read_helper_request(&name##__descriptor))
+void *read_helper_request(const ProtobufCMessageDescriptor *descriptor);
+
+/* Writes a HELPER_REPLY frame to standard output. Exits with an error message if the write fails. */
+void write_reply(const void *message);
+
 /* Casts away `const` for a string field of CONTROL(). Encoding never changes the string. */
 static inline char *control_string(const char *text) {
     return (char *)(uintptr_t)text;

@@ -6,6 +6,8 @@
  * agent/platform/linux/proc/process-ref.ts is the agent's counterpart.
  */
 #pragma once
+#include "control.pb-c.h"
+
 #include <stdbool.h>
 #include <sys/types.h>
 
@@ -24,6 +26,12 @@ struct process_handle {
 
 /* Completes `ref` from the suffix "@START_TICKS/UID" of `argument`. Returns false without that suffix. */
 bool parse_process_ref(pid_t pid, const char *argument, struct process_ref *ref);
+
+/* Converts the form that control messages use. */
+static inline struct process_ref to_process_ref(const ExpectedProcess *expected) {
+    return (struct process_ref){
+        .pid = expected->outer_pid, .start_ticks = expected->start_ticks, .uid = expected->uid};
+}
 
 /* Reads the start of a file in the process's /proc directory as a string. Returns false on failure. */
 bool read_process_text(const struct process_handle *process, const char *name, char *text, size_t size);

@@ -112,9 +112,9 @@ const OUTPUT_DRAIN_TIMEOUT_MS = 500; // a descendant of the program may keep the
 
 /**
  * Buffers up to `maxBytes` of a stream, and calls `onOverflow` for each chunk beyond that limit. The returned
- * function gives the buffered text.
+ * function gives the buffered bytes.
  */
-function collect(stream: Readable, maxBytes: number, onOverflow: () => void): () => string {
+function collect(stream: Readable, maxBytes: number, onOverflow: () => void): () => Buffer {
   const chunks: Buffer[] = [];
   let size = 0;
   stream.on('data', (chunk: Buffer) => {
@@ -123,7 +123,7 @@ function collect(stream: Readable, maxBytes: number, onOverflow: () => void): ()
     else onOverflow();
   });
   stream.on('error', () => undefined);
-  return () => Buffer.concat(chunks).toString('utf8');
+  return () => Buffer.concat(chunks);
 }
 
 /** Waits until the output of an exited program has been read, for at most `OUTPUT_DRAIN_TIMEOUT_MS`. */
@@ -157,7 +157,8 @@ export async function startDaemon(
   const { code, signal } = await ended;
   if (code !== 0) await drainOutput([stderr]);
   stderr.destroy();
-  if (code !== 0) throw new Error(readStderr().trim() || `${name} exited with status ${code ?? signal}`);
+  if (code !== 0)
+    throw new Error(readStderr().toString().trim() || `${name} exited with status ${code ?? signal}`);
 }
 
 /**
@@ -181,9 +182,15 @@ export class ProgramFailure extends Error {
   }
 }
 
+/** A program gets `killSignal` after `timeout` milliseconds, or after writing over `maxBuffer` bytes to a stream. */
+export interface ExecLimits {
+  readonly timeout: number;
+  readonly killSignal?: NodeJS.Signals;
+  readonly maxBuffer?: number;
+}
+
 /**
- * Runs a program to completion and resolves with its output. The program gets `killSignal` after `timeout`
- * milliseconds, or when it writes more than `maxBuffer` bytes to a stream.
+ * Runs a program to completion and resolves with its output. `stdoutBytes` is `stdout` before decoding.
  *
  * @throws {ProgramFailure} if the program fails or is killed. A failure to start rejects like `startProgram`.
  */
@@ -196,14 +203,12 @@ export async function execFile(
     maxBuffer = MAX_OUTPUT_BYTES,
     environment,
     input,
-  }: Pick<ProgramOptions, 'environment'> & {
-    /** The text for the program's stdin. */
-    readonly input?: string | undefined;
-    readonly timeout: number;
-    readonly killSignal?: NodeJS.Signals;
-    readonly maxBuffer?: number;
-  },
-): Promise<{ stdout: string; stderr: string }> {
+  }: Pick<ProgramOptions, 'environment'> &
+    ExecLimits & {
+      /** The data for the program's stdin. */
+      readonly input?: string | Buffer | undefined;
+    },
+): Promise<{ stdout: string; stdoutBytes: Buffer; stderr: string }> {
   const started = await startProgram(program, args, {
     streams: input === undefined ? ['stdout', 'stderr'] : ['stdin', 'stdout', 'stderr'],
     environment,
@@ -216,13 +221,13 @@ export async function execFile(
     kill(killSignal);
   };
   const timer = setTimeout(stop, timeout);
-  const outputs = [stdout, stderr].map((stream) => collect(stream, maxBuffer, stop));
+  const [readStdout, readStderr] = [collect(stdout, maxBuffer, stop), collect(stderr, maxBuffer, stop)];
   const { code } = await ended;
   clearTimeout(timer);
   await drainOutput([stdout, stderr]);
   stdout.destroy();
   stderr.destroy();
-  const [out = '', error = ''] = outputs.map((text) => text());
+  const [stdoutBytes, error] = [readStdout(), readStderr().toString()];
   if (code !== 0 || killed) throw new ProgramFailure([program, ...args].join(' '), code, error, killed);
-  return { stdout: out, stderr: error };
+  return { stdout: stdoutBytes.toString(), stdoutBytes, stderr: error };
 }
