@@ -1,22 +1,15 @@
 /*
- * krg-account UID [GID...]: looks up a user and groups through the name service switch, and runs PAM's
- * account management for the service "krg". The agent (krgd) runs this helper as root before it starts a
- * process for the user, because both steps load modules and can wait for a directory service.
+ * krg-account: looks up a user and groups through the name service switch, and runs PAM's account management
+ * for the service "krg". The agent (krgd) runs this helper as root before it starts a process for the user,
+ * because both steps load modules and can wait for a directory service.
  *
- * Prints these lines, and exits with 1 if a lookup fails:
- *
- *   user NAME        unless the UID has no account
- *   member GID       for each group of the account
- *   denied MESSAGE   if PAM rejects the account
- *   group GID NAME   for each given GID that has a name
- *
- * krg-account --names UID skips PAM, and prints only the "user" line and a "group" line for each of the
- * account's groups.
+ * Answers an AccountQuery with an AccountReply. Exits with 1 if a lookup fails.
  */
+#include "lib/control.h"
 #include "lib/errors.h"
-#include "lib/text-files.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <grp.h>
 #include <limits.h>
 #include <pwd.h>
@@ -25,10 +18,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static const char SERVICE[] = "krg";
 
 static char module_message[256];
+
+static void *require_memory(void *memory) {
+    if (memory == NULL) die(EXIT_REFUSED, "out of memory");
+    return memory;
+}
 
 /* Keeps a module's last message, which explains a denial. Nobody can answer a prompt. */
 static int converse(int count, const struct pam_message **messages, struct pam_response **responses,
@@ -43,8 +42,8 @@ static int converse(int count, const struct pam_message **messages, struct pam_r
     return *responses == NULL ? PAM_BUF_ERR : PAM_SUCCESS;
 }
 
-/* An expired password denies the account too, as it does for cron. */
-static void check_account(const char *name) {
+/* Returns PAM's reason for a denial, or NULL. An expired password denies the account too, as for cron. */
+static char *check_account(const char *name) {
     static const struct pam_conv conversation = {.conv = converse};
     pam_handle_t *pam = NULL;
     int result = pam_start(SERVICE, name, &conversation, &pam);
@@ -52,8 +51,9 @@ static void check_account(const char *name) {
     result = pam_set_item(pam, PAM_TTY, SERVICE); /* the origin, for pam_access and pam_time */
     if (result == PAM_SUCCESS) result = pam_acct_mgmt(pam, 0);
     const char *reason = *module_message != '\0' ? module_message : pam_strerror(pam, result);
-    if (result != PAM_SUCCESS) printf("denied %.*s\n", (int)strcspn(reason, "\n"), reason);
+    char *denial = result == PAM_SUCCESS ? NULL : require_memory(strndup(reason, strcspn(reason, "\n")));
     pam_end(pam, result);
+    return denial;
 }
 
 /* Tells a missing entry from a failed lookup, after getpwuid(3) or getgrgid(3) has returned NULL. */
@@ -62,46 +62,50 @@ static void require_absence(const char *kind, long id) {
         die(EXIT_REFUSED, "cannot look up %s %ld: %m", kind, id);
 }
 
-static void print_group(long gid) {
-    errno = 0;
-    const struct group *group = getgrgid((gid_t)gid);
-    if (group == NULL) require_absence("GID", gid);
-    else printf("group %ld %s\n", gid, group->gr_name);
+static void name_groups(AccountReply *reply, const gid_t *gids, size_t count) {
+    NamedGroup *named = require_memory(calloc(count + 1, sizeof *named));
+    reply->groups = require_memory(calloc(count + 1, sizeof *reply->groups));
+    for (size_t i = 0; i < count; i++) {
+        errno = 0;
+        const struct group *group = getgrgid(gids[i]);
+        if (group == NULL) {
+            require_absence("GID", gids[i]);
+            continue;
+        }
+        *named = *CONTROL(named_group, .gid = gids[i], .name = require_memory(strdup(group->gr_name)));
+        reply->groups[reply->n_groups++] = named++;
+    }
 }
 
-static void print_account(long uid, bool names_only) {
+static void look_up_user(AccountReply *reply, uid_t uid) {
     static gid_t groups[NGROUPS_MAX];
-    char name[LOGIN_NAME_MAX];
     int count = NGROUPS_MAX;
     errno = 0;
-    const struct passwd *account = getpwuid((uid_t)uid);
-    if (account == NULL) {
-        require_absence("UID", uid);
-        return;
-    }
-    snprintf(name, sizeof name, "%s", account->pw_name);
-    printf("user %s\n", name);
-    if (getgrouplist(name, account->pw_gid, groups, &count) < 0)
-        die(EXIT_REFUSED, "%s has too many groups", name);
-    for (int i = 0; i < count; i++) {
-        if (names_only) print_group(groups[i]);
-        else printf("member %u\n", groups[i]);
-    }
-    if (!names_only) check_account(name);
+    const struct passwd *account = getpwuid(uid);
+    if (account == NULL) return require_absence("UID", uid);
+    reply->name = require_memory(strdup(account->pw_name));
+    if (getgrouplist(reply->name, account->pw_gid, groups, &count) < 0)
+        die(EXIT_REFUSED, "%s has too many groups", reply->name);
+    reply->memberships = groups;
+    reply->n_memberships = (size_t)count;
 }
 
-static long parse_id(const char *text) {
-    long id;
-    if (!parse_number(text, 0, UINT_MAX - 1, &id)) die(EXIT_USAGE, "%s is not a user or group ID", text);
-    return id;
-}
-
-int main(int argc, char **argv) {
+int main(void) {
+    AccountReply reply = ACCOUNT_REPLY__INIT;
     program_name = "krg-account";
-    if (argc < 2) die(EXIT_USAGE, "usage: krg-account UID [GID...] | --names UID (internal to krgd)");
-    bool names_only = argc == 3 && strcmp(argv[1], "--names") == 0;
-    int uid_index = names_only ? 2 : 1;
-    print_account(parse_id(argv[uid_index]), names_only);
-    for (int i = uid_index + 1; i < argc; i++) print_group(parse_id(argv[i]));
-    return fflush(stdout) == 0 ? 0 : EXIT_REFUSED;
+    const AccountQuery *query = READ_REQUEST(account_query);
+    if (query->uid == (uid_t)-1) die(EXIT_USAGE, "%u is not a user ID", query->uid);
+    /* A module, or a program that a module starts, may print text, which would corrupt the reply. */
+    const int agent = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0);
+    if (agent < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
+        die(EXIT_REFUSED, "cannot copy a descriptor: %m");
+    look_up_user(&reply, query->uid);
+    if (query->is_names_only) {
+        name_groups(&reply, reply.memberships, reply.n_memberships);
+        reply.n_memberships = 0;
+    } else {
+        if (reply.name != NULL) reply.denial = check_account(reply.name);
+        name_groups(&reply, query->gids, query->n_gids);
+    }
+    return send_control(agent, FRAME_HELPER_REPLY, &reply) ? 0 : EXIT_REFUSED;
 }

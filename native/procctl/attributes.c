@@ -24,23 +24,18 @@
 #include <sched.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static rlim_t parse_limit(const char *text, rlim_t current) {
-    return strcmp(text, "keep") == 0 ? current : (rlim_t)strtoll(text, NULL, 10);
-}
-
 /* If the hard limit is too low and cannot be raised, sets the soft limit as high as possible, and fails. */
-static int set_limit(pid_t pid, unsigned resource, const char *soft, const char *hard) {
+static int set_limit(pid_t pid, const LimitChange *change) {
+    const unsigned resource = change->resource;
     struct rlimit current;
     if (prlimit(pid, resource, NULL, &current) != 0) return errno;
-    const rlim_t new_hard = parse_limit(hard, current.rlim_max);
+    const rlim_t new_hard = change->has_hard ? (rlim_t)change->hard : current.rlim_max;
     const rlim_t kept_soft = current.rlim_cur < new_hard ? current.rlim_cur : new_hard;
-    const struct rlimit wanted = {parse_limit(soft, kept_soft), new_hard};
+    const struct rlimit wanted = {change->has_soft ? (rlim_t)change->soft : kept_soft, new_hard};
     if (prlimit(pid, resource, &wanted, NULL) == 0) return 0;
     const int error = errno;
     const rlim_t highest = wanted.rlim_max < current.rlim_max ? wanted.rlim_max : current.rlim_max;
@@ -88,26 +83,22 @@ static int set_oom_score(const struct process_handle *process, int score) {
 }
 
 /* Returns 0 or an errno. */
-static int apply_change(const struct process_handle *process, const char *change) {
+static int apply_change(const struct process_handle *process, const AttributeChange *change) {
     const pid_t pid = process->ref.pid;
-    char soft[24], hard[24];
-    unsigned resource;
-    int value, priority;
-    if (sscanf(change, "limit:%u:%23[^:]:%23s", &resource, soft, hard) == 3)
-        return set_limit(pid, resource, soft, hard);
-    if (sscanf(change, "policy:%d:%d", &value, &priority) == 2) return set_policy(pid, value, priority);
-    if (sscanf(change, "oom:%d", &value) == 1) return set_oom_score(process, value);
-    if (sscanf(change, "nice:%d", &value) != 1) return EINVAL;
-    return setpriority(PRIO_PROCESS, (id_t)pid, value) == 0 ? 0 : errno;
+    if (change->limit != NULL) return set_limit(pid, change->limit);
+    if (change->policy != NULL) return set_policy(pid, change->policy->policy, change->policy->priority);
+    if (change->has_oom_score_adj) return set_oom_score(process, change->oom_score_adj);
+    if (!change->has_nice) return EINVAL;
+    return setpriority(PRIO_PROCESS, (id_t)pid, change->nice) == 0 ? 0 : errno;
 }
 
 /* Returns 0 or an errno. */
-static int repeat_as_root(const struct process_handle *process, const char *change) {
-    int value, priority;
+static int repeat_as_root(const struct process_handle *process, const AttributeChange *change) {
     if (process->ref.uid == 0) return apply_change(process, change);
-    if (sscanf(change, "policy:%d:%d", &value, &priority) == 2)
-        return set_policy(process->ref.pid, value | SCHED_RESET_ON_FORK, priority);
-    if (sscanf(change, "nice:%d", &value) == 1) return set_nice_until_fork(process->ref.pid, value);
+    if (change->policy != NULL)
+        return set_policy(process->ref.pid, change->policy->policy | SCHED_RESET_ON_FORK,
+                          change->policy->priority);
+    if (change->has_nice) return set_nice_until_fork(process->ref.pid, change->nice);
     return apply_change(process, change);
 }
 
@@ -117,20 +108,21 @@ static void switch_ids(uid_t uid, gid_t gid) {
         die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
 }
 
-int set_attributes(struct process_ref ref, gid_t gid, char **changes) {
+void set_attributes(const AttributeRequest *request, TargetResult *const *results) {
+    const struct process_ref ref = to_process_ref(request->process);
     struct process_handle process;
     /* A reference with the UID 0 verifies only the start time. */
     if (!open_process(&process, (struct process_ref){.pid = ref.pid, .start_ticks = ref.start_ticks}))
         die(EXIT_REFUSED, "process %d has exited", ref.pid);
     if (setgroups(0, NULL) != 0) die(EXIT_REFUSED, "cannot drop the supplementary groups: %m");
     process.ref = ref;
-    for (; *changes != NULL; changes++) {
-        switch_ids(ref.uid, gid);
-        int error = apply_change(&process, *changes);
+    for (size_t i = 0; i < request->n_changes; i++) {
+        const AttributeChange *change = request->changes[i];
+        switch_ids(ref.uid, request->gid);
+        int error = apply_change(&process, change);
         switch_ids(0, 0);
-        const bool is_limit = strncmp(*changes, "limit:", strlen("limit:")) == 0;
-        if (error != 0 && !is_limit && verify_process(&process)) error = repeat_as_root(&process, *changes);
-        printf("%d\n", error);
+        if (error != 0 && change->limit == NULL && verify_process(&process))
+            error = repeat_as_root(&process, change);
+        results[i]->error = error;
     }
-    return 0;
 }

@@ -2,21 +2,23 @@
  * krg-procctl: sends signals, changes priorities and limits, and waits for processes on behalf of a user. The
  * agent (krgd) runs this helper as root, and the helper assumes the user's credentials, so that the kernel
  * checks the permissions. All PIDs are in this process's own PID namespace.
+ *
+ *   krg-procctl kill     answers a SignalRequest
+ *   krg-procctl renice   answers a PriorityRequest
+ *   krg-procctl set      answers an AttributeRequest
+ *   krg-procctl wait     answers a WaitRequest
  */
+#include "lib/control.h"
 #include "lib/errors.h"
 #include "lib/exit-status.h"
 #include "lib/linux-calls.h"
-#include "lib/text-files.h"
 #include "procctl/attributes.h"
 
 #include <errno.h>
 #include <grp.h>
-#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
-#include <stdint.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -24,17 +26,12 @@
 #include <unistd.h>
 
 /*
- * Waiting for the exit of a process that is not a child of this process. The wait is abandoned when the agent
- * closes this process's standard output.
- */
-
-/*
  * Returns 1 if `user` may signal the process, 0 if not, and -1 if the process has exited. Switches back to
  * root afterwards, because the kernel reveals the exit status only to privileged readers.
  */
 static int may_signal(uid_t user, int pidfd) {
     if (user == 0) return 1;
-    if (setresuid(user, user, 0) != 0) return 0;
+    if (user == (uid_t)-1 || setresuid(user, user, 0) != 0) return 0;
     bool allowed = syscall(SYS_pidfd_send_signal, pidfd, 0, NULL, 0) == 0;
     int saved_errno = errno;
     if (setresuid(0, 0, 0) != 0) return 0;
@@ -42,49 +39,53 @@ static int may_signal(uid_t user, int pidfd) {
 }
 
 /*
- * Waits for the process to exit, and reports on standard output:
- * - "forbidden", immediately, if `user` may not signal the process.
- * - "waiting", once a pidfd is open and PID reuse can no longer cause confusion.
- * - "ended STATUS" with the wait(2) status, or "ended" if the status is unknown.
+ * Waits for the exit of a process that is not a child of this process, and reports WaitEvents. The wait is
+ * abandoned when the agent closes this process's standard output.
  *
  * Returns this program's exit status: 1 if the process does not exist or is forbidden, and otherwise 0.
  */
-static int wait_for_exit(uid_t user, pid_t pid) {
-    struct pollfd pollfds[] = {{.fd = pidfd_open(pid), .events = POLLIN}, {.fd = STDOUT_FILENO}};
+static int wait_for_exit(const WaitRequest *request) {
+    struct pollfd pollfds[] = {{.fd = pidfd_open(request->outer_pid), .events = POLLIN},
+                               {.fd = STDOUT_FILENO}};
     int status = 0;
     if (pollfds[0].fd < 0) return 1;
-    int allowed = may_signal(user, pollfds[0].fd);
-    if (allowed <= 0) return allowed < 0 ? 1 : (puts("forbidden"), 1);
-    printf("waiting\n");
-    fflush(stdout);
+    int allowed = may_signal(request->uid, pollfds[0].fd);
+    if (allowed < 0) return 1;
+    write_reply(
+        CONTROL(wait_event, .state = allowed ? WAIT_STATE__WAIT_STARTED : WAIT_STATE__WAIT_FORBIDDEN));
+    if (!allowed) return 1;
     do poll(pollfds, 2, -1);
     while ((pollfds[0].revents & POLLIN) == 0 && pollfds[1].revents == 0);
     if (pollfds[1].revents != 0) return 0;
-    if (read_exit_status(pid, pollfds[0].fd, &status)) printf("ended %d\n", status);
-    else printf("ended\n");
+    const bool is_known = read_exit_status(request->outer_pid, pollfds[0].fd, &status);
+    write_reply(
+        CONTROL(wait_event, .state = WAIT_STATE__WAIT_ENDED, .has_status = is_known, .status = status));
     return 0;
 }
 
-static const char USAGE[] =
-    "krg-procctl kill UID GID SENDER SIGNAL PID|-PGID... | renice UID GID process|group|user PRIORITY NUMBER... | wait UID GID PID | set GID PID@START_TICKS/UID CHANGE...";
-
-static long parse_argument(const char *text, long low, long high) {
-    long value;
-    if (!parse_number(text, low, high, &value))
-        die(EXIT_USAGE, "%s: expected a number from %ld to %ld; usage: %s", text, low, high, USAGE);
-    return value;
+/* setresuid(2) and setresgid(2) would ignore the ID -1, and leave this process with root's ID. */
+static void require_ids(uid_t uid, gid_t gid) {
+    if (uid == (uid_t)-1 || gid == (gid_t)-1) die(EXIT_USAGE, "-1 is not a user or group ID");
 }
 
 /*
  * Drops privileges permanently. The real UID is changed too, because kill(2) checks both the real and the
  * effective UID.
  */
-static void become_user(const char *user, const char *group) {
-    uid_t uid = (uid_t)parse_argument(user, 0, UINT_MAX - 1);
-    gid_t gid = (gid_t)parse_argument(group, 0, UINT_MAX - 1);
+static void become_user(uid_t uid, gid_t gid) {
+    require_ids(uid, gid);
     if (uid == 0) return;
     if (setgroups(0, NULL) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
-        die(EXIT_REFUSED, "cannot switch to user %s: %m", user);
+        die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
+}
+
+/* Returns `count` results without an error. */
+static TargetResults new_results(size_t count) {
+    TargetResult *results = calloc(count + 1, sizeof *results),
+                 **pointers = calloc(count + 1, sizeof *pointers);
+    if (results == NULL || pointers == NULL) die(EXIT_REFUSED, "out of memory");
+    for (size_t i = 0; i < count; i++) target_result__init(pointers[i] = &results[i]);
+    return *CONTROL(target_results, .n_results = count, .results = pointers);
 }
 
 /*
@@ -109,50 +110,55 @@ static int signal_group(pid_t group, int signal_number) {
     return -1;
 }
 
-static void signal_targets(char **targets, int signal_number, pid_t sender) {
-    for (; *targets != NULL; targets++) {
-        bool is_group = **targets == '-';
-        pid_t pid = (pid_t)parse_argument(*targets + (is_group ? 1 : 0), 1, INT_MAX);
-        int result = is_group ? signal_group(pid, signal_number) : signal_process(pid, signal_number, sender);
-        printf("%d 0\n", result == 0 ? 0 : errno);
+static TargetResults send_signals(const SignalRequest *request) {
+    const int number = (int)request->signal;
+    if (request->signal > 64 || request->kind > TARGET_KIND__TARGET_GROUP)
+        die(EXIT_USAGE, "invalid signal or kind of target");
+    const TargetResults reply = new_results(request->n_ids);
+    become_user(request->uid, request->gid);
+    for (size_t i = 0; i < request->n_ids; i++) {
+        const pid_t id = request->ids[i];
+        if (id < 1) die(EXIT_USAGE, "%d is not the ID of a process or group", id);
+        const int result = request->kind == TARGET_KIND__TARGET_GROUP
+                               ? signal_group(id, number)
+                               : signal_process(id, number, request->sender);
+        if (result != 0) reply.results[i]->error = errno;
     }
+    return reply;
 }
 
-static void run_kill(char **args) {
-    pid_t sender = (pid_t)parse_argument(args[2], 0, INT_MAX);
-    int signal_number = (int)parse_argument(args[3], 0, 64);
-    become_user(args[0], args[1]);
-    signal_targets(args + 4, signal_number, sender);
-}
-
-static void run_renice(char **args) {
-    int which = strcmp(args[2], "process") == 0 ? PRIO_PROCESS
-                : strcmp(args[2], "group") == 0 ? PRIO_PGRP
-                                                : PRIO_USER;
-    bool is_negative = *args[3] == '-';
-    int priority = (int)parse_argument(args[3] + (is_negative ? 1 : 0), 0, 1000) * (is_negative ? -1 : 1);
-    become_user(args[0], args[1]);
-    for (char **target = args + 4; *target != NULL; target++) {
-        id_t id = (id_t)parse_argument(*target, 0, INT_MAX);
+static TargetResults set_priorities(const PriorityRequest *request) {
+    const int which = request->kind == TARGET_KIND__TARGET_PROCESS ? PRIO_PROCESS
+                      : request->kind == TARGET_KIND__TARGET_GROUP ? PRIO_PGRP
+                                                                   : PRIO_USER;
+    const TargetResults reply = new_results(request->n_ids);
+    become_user(request->uid, request->gid);
+    for (size_t i = 0; i < request->n_ids; i++) {
+        TargetResult *result = reply.results[i];
         errno = 0;
-        int old_priority = getpriority(which, id);
-        int error = errno;
-        if (error == 0 && setpriority(which, id, priority) != 0) error = errno;
-        printf("%d %d\n", error, old_priority);
+        result->has_old_nice = true;
+        result->old_nice = getpriority(which, request->ids[i]);
+        if (errno != 0 || setpriority(which, request->ids[i], request->nice) != 0) result->error = errno;
     }
+    return reply;
+}
+
+static TargetResults change_guest(const AttributeRequest *request) {
+    const TargetResults reply = new_results(request->n_changes);
+    require_ids(request->process->uid, request->gid);
+    set_attributes(request, reply.results);
+    return reply;
 }
 
 int main(int argc, char **argv) {
+    TargetResults reply;
     program_name = "krg-procctl";
-    if (argc == 5 && strcmp(argv[1], "wait") == 0)
-        return wait_for_exit((uid_t)parse_argument(argv[2], 0, UINT_MAX - 1),
-                             (pid_t)parse_argument(argv[4], 1, INT_MAX));
-    struct process_ref ref;
-    if (argc >= 4 && strcmp(argv[1], "set") == 0 && parse_process_ref(atoi(argv[3]), argv[3], &ref))
-        return set_attributes(ref, (gid_t)parse_argument(argv[2], 0, UINT_MAX - 1), argv + 4);
-    if (argc < 7) die(EXIT_USAGE, "%s", USAGE);
-    if (strcmp(argv[1], "kill") == 0) run_kill(argv + 2);
-    else if (strcmp(argv[1], "renice") == 0) run_renice(argv + 2);
-    else die(EXIT_USAGE, "%s", USAGE);
+    const char *subcommand = argc == 2 ? argv[1] : "";
+    if (strcmp(subcommand, "wait") == 0) return wait_for_exit(READ_REQUEST(wait_request));
+    if (strcmp(subcommand, "kill") == 0) reply = send_signals(READ_REQUEST(signal_request));
+    else if (strcmp(subcommand, "renice") == 0) reply = set_priorities(READ_REQUEST(priority_request));
+    else if (strcmp(subcommand, "set") == 0) reply = change_guest(READ_REQUEST(attribute_request));
+    else die(EXIT_USAGE, "usage: krg-procctl kill|renice|set|wait; this program is internal to krgd");
+    write_reply(&reply);
     return 0;
 }

@@ -1,15 +1,12 @@
 /*
- * krg-task-clocks: prints the scheduler's task clock of each given CPU. The agent uses these clocks to find
+ * krg-task-clocks: reads the scheduler's task clock of each given CPU. The agent uses these clocks to find
  * the start of a thread's sleep; see agent/platform/linux/task-clocks.ts.
  *
- *   krg-task-clocks CPU...
- *
- * Each line of the output has a CPU's number and its clock in milliseconds. A CPU is omitted if the program
- * may not run there, or if the kernel lacks /proc/PID/sched. The kernel shows the clock only as the time at
- * which a thread last ran, so the program starts one thread on each CPU.
+ * Answers a TaskClockQuery with TaskClocks. The kernel shows the clock only as the time at which a thread
+ * last ran, so the program starts one thread on each CPU.
  */
+#include "lib/control.h"
 #include "lib/errors.h"
-#include "lib/text-files.h"
 
 #include <pthread.h>
 #include <sched.h>
@@ -17,17 +14,22 @@
 
 enum { STACK_BYTES = 256 << 10 };
 
-static void *print_task_clock(void *unused) {
-    char line[128], clock_ms[32];
+/* Completes the TaskClock `result`, and returns `result`. Returns NULL if the kernel does not show the clock.
+ */
+static void *read_task_clock(void *result) {
+    TaskClock *clock = result;
+    char line[128];
+    bool is_found = false;
     FILE *file = fopen("/proc/thread-self/sched", "re");
-    if (file == NULL) return unused;
-    while (fgets(line, sizeof line, file) != NULL)
-        if (sscanf(line, "se.exec_start : %31s", clock_ms) == 1) printf("%d %s\n", sched_getcpu(), clock_ms);
+    if (file == NULL) return NULL;
+    while (!is_found && fgets(line, sizeof line, file) != NULL)
+        is_found = sscanf(line, "se.exec_start : %lf", &clock->clock_ms) == 1;
     fclose(file);
-    return unused;
+    clock->cpu = (uint32_t)sched_getcpu();
+    return is_found ? clock : NULL;
 }
 
-static bool start_on_cpu(pthread_t *thread, size_t cpu) {
+static bool start_on_cpu(pthread_t *thread, size_t cpu, TaskClock *result) {
     pthread_attr_t attributes;
     cpu_set_t cpus;
     CPU_ZERO(&cpus);
@@ -35,21 +37,27 @@ static bool start_on_cpu(pthread_t *thread, size_t cpu) {
     pthread_attr_init(&attributes);
     bool ok = pthread_attr_setstacksize(&attributes, STACK_BYTES) == 0 &&
               pthread_attr_setaffinity_np(&attributes, sizeof cpus, &cpus) == 0 &&
-              pthread_create(thread, &attributes, print_task_clock, NULL) == 0;
+              pthread_create(thread, &attributes, read_task_clock, result) == 0;
     pthread_attr_destroy(&attributes);
     return ok;
 }
 
-int main(int argc, char **argv) {
+int main(void) {
     static pthread_t threads[CPU_SETSIZE];
-    size_t count = 0;
+    static TaskClock clocks[CPU_SETSIZE], *found[CPU_SETSIZE];
+    size_t thread_count = 0, found_count = 0;
     program_name = "krg-task-clocks";
-    if (argc < 2 || argc > CPU_SETSIZE + 1) die(EXIT_USAGE, "usage: krg-task-clocks CPU...");
-    for (int i = 1; i < argc; i++) {
-        long cpu;
-        if (!parse_number(argv[i], 0, CPU_SETSIZE - 1, &cpu)) die(EXIT_USAGE, "invalid CPU %s", argv[i]);
-        if (start_on_cpu(&threads[count], (size_t)cpu)) count++;
+    const TaskClockQuery *query = READ_REQUEST(task_clock_query);
+    for (size_t i = 0; i < query->n_cpus; i++) {
+        if (i == CPU_SETSIZE || query->cpus[i] >= CPU_SETSIZE)
+            die(EXIT_USAGE, "invalid CPU %u", query->cpus[i]);
+        task_clock__init(&clocks[i]);
+        if (start_on_cpu(&threads[thread_count], query->cpus[i], &clocks[i])) thread_count++;
     }
-    while (count > 0) pthread_join(threads[--count], NULL);
-    return fflush(stdout) == 0 ? 0 : EXIT_REFUSED;
+    for (size_t i = 0; i < thread_count; i++) {
+        void *clock;
+        if (pthread_join(threads[i], &clock) == 0 && clock != NULL) found[found_count++] = clock;
+    }
+    write_reply(CONTROL(task_clocks, .n_clocks = found_count, .clocks = found));
+    return 0;
 }

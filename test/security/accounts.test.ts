@@ -88,6 +88,15 @@ test('asks the PAM service krg, also before a restart', async () => {
   expect(await asUser('dora', `timeout 10 restart ${pid}`)).toMatchObject(refusedWith('[account-denied]'));
 });
 
+test('ignores what a PAM module writes to standard output', async () => {
+  const print = 'account required pam_exec.so /bin/sh -c [echo noise >/proc/$PPID/fd/1]';
+  for (const node of ['n1', 'n2']) await asRoot(node, 'useradd -U -u 2191 noisy');
+  await asRoot('n2', `echo '${print}' >/etc/pam.d/krg`);
+  const result = await asUser('noisy', 'krgrun --node n2 true');
+  await asRoot('n2', 'rm /etc/pam.d/krg');
+  expect(result).toMatchObject({ code: 0, stderr: '' });
+});
+
 test('accepts only the users and groups in access.users, after a reload', async () => {
   await setUsers('n2', ['@team']);
   await expectRefusedOnN2('emil', 'user emil may not use krg on n2');

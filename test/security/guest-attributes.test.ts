@@ -3,10 +3,16 @@ import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_pr
 import { join } from 'node:path';
 import { readAttributes } from '../../agent/migration/trees/process-attributes';
 import { readStat } from '../../agent/platform/linux/proc/proc';
+import type { AttributeChange } from '../../agent/platform/native/control';
+import { decodeReplies, encodeRequest } from '../../agent/platform/native/helper-calls';
 import { ATTACKER } from '../helpers/attacker';
 
 const HELPER = join(__dirname, '../../native/build/krg-procctl');
-const CHANGES = ['nice:19', 'policy:3:0', 'oom:900', 'limit:7:50:50'];
+const BATCH = { policy: { policy: 3, priority: 0 } };
+const REAL_TIME = { policy: { policy: 2, priority: 1 } };
+const CHANGES = [{ nice: 19 }, BATCH, { oomScoreAdj: 900 }, { limit: { resource: 7, soft: 50, hard: 50 } }];
+// RLIMIT_NICE and RLIMIT_RTPRIO
+const NO_PRIORITIES = [13, 14].map((resource) => ({ limit: { resource, soft: 0, hard: 0 } }));
 
 let guest: ChildProcess;
 afterEach(() => void guest.kill());
@@ -17,13 +23,18 @@ async function startGuest(uid: number): Promise<number> {
   return guest.pid ?? 0;
 }
 
-function argumentsOf(pid: number, changes: readonly string[]): string[] {
-  return ['set', `${ATTACKER}`, `${pid}@${readStat(pid)?.startTicks}/${ATTACKER}`, ...changes];
+function requestOf(outerPid: number, changes: readonly AttributeChange[]): Buffer {
+  const process = { outerPid, startTicks: readStat(outerPid)?.startTicks ?? 0, uid: ATTACKER };
+  return encodeRequest('AttributeRequest', { process, gid: ATTACKER, changes });
 }
 
-// Returns one line with an errno for each change.
-function change(pid: number, ...changes: string[]): string {
-  return execFileSync(HELPER, argumentsOf(pid, changes), { encoding: 'utf8' });
+// Returns the errno of each change.
+function change(pid: number, ...changes: AttributeChange[]): number[] | undefined {
+  const [reply] = decodeReplies(
+    'TargetResults',
+    execFileSync(HELPER, ['set'], { input: requestOf(pid, changes) }),
+  );
+  return reply?.results.map(({ error }) => error);
 }
 
 test.each([
@@ -45,31 +56,31 @@ test.each([
 });
 
 test.each([
-  ['policy:2:1', true],
-  ['nice:-15', true],
-  ['policy:3:0', false],
-  ['nice:19', false],
-])('after the change %s, SCHED_RESET_ON_FORK is %s', async (argument, isReset) => {
+  [REAL_TIME, true],
+  [{ nice: -15 }, true],
+  [BATCH, false],
+  [{ nice: 19 }, false],
+])('after the change %j, SCHED_RESET_ON_FORK is %s', async (argument, isReset) => {
   const pid = await startGuest(ATTACKER);
-  expect(change(pid, 'limit:13:0:0', 'limit:14:0:0', argument)).toBe('0\n0\n0\n'); // RLIMIT_NICE, RLIMIT_RTPRIO
+  expect(change(pid, ...NO_PRIORITIES, argument)).toEqual([0, 0, 0]);
   expect(execFileSync('chrt', ['-p', String(pid)]).includes('SCHED_RESET_ON_FORK')).toBe(isReset);
 });
 
 // An execve in another thread gives the PID to a thread without the flag, so no call may rely on an earlier one.
 test.each([
-  ['policy:2:1', /^sched_setscheduler\(\d+, (0x40000002|SCHED_RR\|SCHED_RESET_ON_FORK)/, { policy: 2 }],
-  ['nice:-15', /^sched_setattr\(.*RESET_ON_FORK.*sched_nice=-15/, { nice: -15, policy: 3 }],
-])('makes the change %s in the call that sets the flag', async (argument, firstCall, attributes) => {
+  [REAL_TIME, /^sched_setscheduler\(\d+, (0x40000002|SCHED_RR\|SCHED_RESET_ON_FORK)/, { policy: 2 }],
+  [{ nice: -15 }, /^sched_setattr\(.*RESET_ON_FORK.*sched_nice=-15/, { nice: -15, policy: 3 }],
+])('makes the change %j in the call that sets the flag', async (argument, firstCall, attributes) => {
   const pid = await startGuest(ATTACKER);
-  change(pid, 'limit:13:0:0', 'limit:14:0:0', 'policy:3:0');
+  change(pid, ...NO_PRIORITIES, BATCH);
   const trace = ['--successful-only', '--trace=setpriority,sched_setscheduler,sched_setattr'];
-  const { stderr } = spawnSync('strace', [...trace, HELPER, ...argumentsOf(pid, [argument])]);
+  const { stderr } = spawnSync('strace', [...trace, HELPER, 'set'], { input: requestOf(pid, [argument]) });
   expect(stderr.toString()).toMatch(firstCall);
   expect(readAttributes(pid)).toMatchObject(attributes);
 });
 
 test("accepts a hard limit below the guest's own soft limit", async () => {
   const pid = await startGuest(ATTACKER);
-  expect(change(pid, 'limit:7:keep:50')).toBe('0\n');
+  expect(change(pid, { limit: { resource: 7, hard: 50 } })).toEqual([0]);
   expect(readAttributes(pid)?.limits[7]).toEqual([50, 50]);
 });

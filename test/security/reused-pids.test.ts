@@ -22,6 +22,7 @@ import { readHardLimits } from '../../agent/platform/linux/proc/hard-limits';
 import { isDeputy, readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
 import { isUnchanged, refSuffix, type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
+import { repairCalls } from '../../agent/migration/source/cut-calls';
 import type { ProcessFd } from '../../agent/platform/native/channel';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { PreExecMigrations } from '../../agent/scheduling/remote-exec/pre-exec-migrations';
@@ -303,7 +304,6 @@ test.each([
     ['connect', `${process.pid}@${readStat(process.pid)?.startTicks}/0`, 'PID:9:rREF', '', ''],
   ],
   ['krg-user-files', ['append', 'PID:9REF']],
-  ['krg-resume-wait', ['PIDREF']],
   ['krg-nsenter', ['PIDREF', 'true']],
 ])('%s %j rejects another start time or other credentials', (program, args) => {
   const run = (start: number, uid: number): number | null =>
@@ -573,4 +573,12 @@ test("refuses a user's setuid program in the check that precedes each pre-dump r
   files.close();
   program.kill();
   expect(reason?.code).toBe('elevated-program');
+});
+
+test('krg-resume-wait rejects another start time or other credentials', async () => {
+  const repair = (start: number, uid: number): Promise<boolean> =>
+    repairCalls(native, { process: { outerPid: pid, startTicks: start, uid } }, 10_000);
+  await expect(repair(startTicks - 1, 0)).rejects.toMatchObject({ code: 1 });
+  await expect(repair(startTicks, ATTACKER)).rejects.toMatchObject({ code: 1 });
+  await expect(repair(startTicks, 0)).resolves.toBe(false);
 });

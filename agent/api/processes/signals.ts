@@ -3,7 +3,6 @@
 // credentials, so the kernel checks the permission. If the process has migrated, the operation reaches its
 // deputy (the stand-in on the home node) and is forwarded from there.
 import { constants } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type {
   Actor__Output,
@@ -17,9 +16,9 @@ import type {
 import { failure, formatRefusal } from '../../../proto/errors';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { KeyedTokenBuckets, type BucketLimits } from '../../platform/daemon/token-bucket';
-import { execFile } from '../../platform/linux/child-process';
 import { homeUidOf } from '../../platform/linux/mapped-users';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import { sendSignals, setPriorities } from '../../platform/native/procctl';
 import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import type { AgentContext } from '../../context';
@@ -58,8 +57,9 @@ const { ESRCH } = constants.errno;
 const NOBODY_ID = 65534;
 const NO_SUCH_PROCESS: ControlResult = { errno: ESRCH };
 const IN_TRANSIT: ControlResult = { message: 'the process is being migrated; try again' };
-const KILL_TARGET_KINDS = ['process', 'group'];
-const RENICE_TARGET_KINDS = [...KILL_TARGET_KINDS, 'user'];
+const KILL_TARGET_KINDS = ['process', 'group'] as const;
+const RENICE_TARGET_KINDS = [...KILL_TARGET_KINDS, 'user'] as const;
+const HELPER_KINDS = { process: 'TARGET_PROCESS', group: 'TARGET_GROUP', user: 'TARGET_USER' } as const;
 
 /** The result for each target. A target without an entry was not found. */
 type ResultsByTarget = ReadonlyMap<ControlTarget__Output, ControlResult>;
@@ -287,7 +287,7 @@ export class Signals {
   // direct-signals.ts). Returns the skipped targets, and the outer PID of a migrating process to wait for.
   private async actOnSettled(
     request: ControlRequest__Output & { readonly actor: Actor__Output },
-    kind: string,
+    kind: keyof typeof HELPER_KINDS,
     results: Map<ControlTarget__Output, ControlResult>,
   ): Promise<{ targets: ControlTarget__Output[]; outerPid: number | undefined }> {
     const { action, value, actor } = request;
@@ -363,32 +363,22 @@ export class Signals {
       guest.isKillRequested = true;
   }
 
-  // Runs krg-procctl, which prints one line per ID: the errno and, for renice, the previous priority.
   private async runProcessControl(
-    { action, value, actor }: ControlRequest__Output,
-    kind: string,
+    { action, value, actor }: ControlRequest__Output & { readonly actor: Actor__Output },
+    kind: keyof typeof HELPER_KINDS,
     kernelIds: readonly number[],
   ): Promise<readonly ControlResult[]> {
-    const credentials = [actor?.uid ?? NOBODY_ID, actor?.gid ?? NOBODY_ID];
-    const args =
-      action === 'kill'
-        ? [
-            actor?.pid ?? 0,
-            value,
-            ...kernelIds.map((kernelId) => (kind === 'group' ? `-${kernelId}` : kernelId)),
-          ]
-        : [kind, value, ...kernelIds];
+    const { nativeDirectory } = this.agent;
+    const targets = { uid: actor.uid, gid: actor.gid, kind: HELPER_KINDS[kind], ids: kernelIds };
     try {
-      const { stdout } = await execFile(
-        join(this.agent.nativeDirectory, 'krg-procctl'),
-        [action, ...credentials, ...args].map(String),
-        { timeout: PROCESS_CONTROL_TIMEOUT_MS, killSignal: 'SIGKILL' }, // the user can stop the helper
-      );
-      return stdout
-        .trim()
-        .split('\n')
-        .map((line) => line.split(' ').map(Number))
-        .map(([errno = ESRCH, oldPriority = 0]) => ({ errno, oldPriority }));
+      const results = await (action === 'kill'
+        ? sendSignals(
+            nativeDirectory,
+            { ...targets, signal: value, sender: actor.pid },
+            PROCESS_CONTROL_TIMEOUT_MS,
+          )
+        : setPriorities(nativeDirectory, { ...targets, nice: value }, PROCESS_CONTROL_TIMEOUT_MS));
+      return results.map(({ error, oldNice = 0 }) => ({ errno: error, oldPriority: oldNice }));
     } catch (error) {
       const { message } = failure(`krg-procctl failed on ${this.agent.peers.self.name}`, error);
       return kernelIds.map(() => ({ message }));

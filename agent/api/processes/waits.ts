@@ -4,7 +4,7 @@
 // has no deputy, so the wait takes place where the process runs, and starts again after each migration.
 import type { sendUnaryData, ServerUnaryCall, ServiceError } from '@grpc/grpc-js';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type {
   Actor__Output,
@@ -16,6 +16,8 @@ import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import type { AgentContext } from '../../context';
 import { startProgram } from '../../platform/linux/child-process';
+import type { WaitEvent } from '../../platform/native/control';
+import { decodeReplies, encodeRequest } from '../../platform/native/helper-calls';
 import { passForeignBarrier } from '../../migration/sandbox/tree-barriers';
 import type { DirectSignals } from '../../migration/source/direct-signals';
 import { outerPidOf } from '../../migration/trees/resolve-pid';
@@ -191,17 +193,20 @@ export class ProcessWaits {
     const { signal } = wait.discard;
     this.activeWaits.add(wait);
     try {
-      const args = ['wait', actor.uid, actor.gid, outerPid].map(String);
-      const helper = await startProgram(join(this.agent.nativeDirectory, 'krg-procctl'), args, {
-        streams: ['stdout'],
+      const request = encodeRequest('WaitRequest', { uid: actor.uid, outerPid });
+      const helper = await startProgram(join(this.agent.nativeDirectory, 'krg-procctl'), ['wait'], {
+        streams: ['stdin', 'stdout'],
       });
+      helper.stdin.end(request);
       // The user can stop the helper, and only SIGKILL ends a stopped process.
       const stop = (): void => void helper.kill('SIGKILL');
       call.on('cancelled', stop);
       signal.addEventListener('abort', stop);
       if (call.cancelled || signal.aborted) stop();
-      const output = await text(helper.stdout).finally(() => call.off('cancelled', stop));
-      return signal.aborted ? lostTrackReply(pid) : parseWaitOutput(pid, output);
+      const output = await buffer(helper.stdout).finally(() => call.off('cancelled', stop));
+      return signal.aborted
+        ? lostTrackReply(pid)
+        : toWaitReply(pid, decodeReplies('WaitEvent', output).at(-1));
     } finally {
       this.activeWaits.delete(wait);
     }
@@ -220,15 +225,12 @@ function notPermittedReply(pid: number): AwaitExitReply {
   return { refusal: toRefusalMessage(refusal('wait-not-permitted', { pid })) };
 }
 
-/**
- * Converts the output of `krg-procctl wait` into a reply. Empty output means that the process does not exist.
- */
-export function parseWaitOutput(pid: number, output: string): AwaitExitReply {
-  const ended = /^ended ?(?<status>\d*)$/m.exec(output)?.groups;
-  if (ended !== undefined) return { statusKnown: ended['status'] !== '', status: Number(ended['status']) };
-  if (output.startsWith('forbidden')) return notPermittedReply(pid);
-  return output === ''
-    ? notFoundReply(pid)
+/** Converts the last event of `krg-procctl wait` into a reply. Without an event, the process does not exist. */
+export function toWaitReply(pid: number, event: WaitEvent | undefined): AwaitExitReply {
+  if (event === undefined) return notFoundReply(pid);
+  if (event.state === 'WAIT_FORBIDDEN') return notPermittedReply(pid);
+  return event.state === 'WAIT_ENDED'
+    ? { statusKnown: event.status !== undefined, status: event.status ?? 0 }
     : { refusal: toRefusalMessage(refusal('wait-helper-killed', { pid })) };
 }
 

@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
 import { hasTimeoutInMemory } from '../../platform/criu/syscall-restart';
-import { execFile, ProgramFailure } from '../../platform/linux/child-process';
+import { ProgramFailure } from '../../platform/linux/child-process';
 import { listTasks, readProcLink } from '../../platform/linux/proc/proc';
-import { processRef, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
+import { processRef } from '../../platform/linux/proc/process-ref';
 import {
   FrozenSyscallReader,
   readThreadSyscall,
@@ -19,6 +19,8 @@ import {
   type ThreadSyscall,
 } from '../../platform/linux/proc/threads';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import type { CallRepairs, WaitedTime } from '../../platform/native/control';
+import { callHelper, encodeRequest } from '../../platform/native/helper-calls';
 import { sandboxOf } from '../trees/tree-sandbox';
 
 // open, connect, sendto, sendmsg, bind, clone, flock, creat, chroot, openat, unshare, sendmmsg and openat2 on x86-64
@@ -87,36 +89,50 @@ export async function continueCutCalls(
   const { blocked, isComplete } = await readBlockedThreads(processes);
   const deadlineMs = performance.now() + timeoutMs;
   let hasTimedOut = !isComplete;
-  const repair = async (ref: ProcessRef, options: readonly string[]): Promise<string> => {
+  // Returns whether the helper has restarted a held call.
+  const repair = async (repairs: CallRepairs): Promise<boolean> => {
     const timeout = Math.floor(deadlineMs - performance.now());
     hasTimedOut ||= timeout <= 0;
-    if (timeout <= 0) return '';
-    const args = [`${ref.outerPid}${refSuffix(ref)}`, ...options];
-    return execFile(join(agent.nativeDirectory, 'krg-resume-wait'), args, { timeout }).then(
-      ({ stdout }) => stdout,
-      (error: unknown) => {
-        hasTimedOut ||= error instanceof ProgramFailure && (error.killed || error.code === EXIT_TIMED_OUT);
-        return '';
-      },
-    );
+    if (timeout <= 0) return false;
+    return repairCalls(agent.nativeDirectory, repairs, timeout).catch((error: unknown) => {
+      hasTimedOut ||= error instanceof ProgramFailure && (error.killed || error.code === EXIT_TIMED_OUT);
+      return false;
+    });
   };
   const sleepStartsMs = new Map<number, number>();
-  let heldThreads = '';
+  let hasHeldCall = false;
   for (const [process, threads] of blocked) {
     const { outerPid, uid, stat } = process;
     const mayBeHeld = sandbox?.hasFiles === true && threads.some(({ number }) => HELD_SYSCALLS.has(number));
     const mayBeCut = threads.some((call) => hasTimeoutInMemory(call) || mayBeShort(outerPid, call));
     if (!mayBeHeld && !mayBeCut) continue;
     await recordSleepStarts(agent.sleepTimes, outerPid, threads, sleepStartsMs);
-    if (mayBeHeld) heldThreads += await repair(processRef(process, sandbox.owner), ['--held']);
+    if (mayBeHeld && (await repair({ process: processRef(process, sandbox.owner), restartsHeldCalls: true })))
+      hasHeldCall = true;
     if (mayBeCut)
-      await repair({ outerPid, startTicks: stat.startTicks, uid }, [
-        '--cut',
-        ...waitedTimes(threads, sleepStartsMs),
-      ]);
+      await repair({
+        process: { outerPid, startTicks: stat.startTicks, uid },
+        continuesCutCalls: true,
+        waitedTimes: waitedTimes(threads, sleepStartsMs),
+      });
   }
   if (hasTimedOut) agent.journal.add('note', `${processes[0]?.pid}: ${REPAIR_TIMEOUT_MESSAGE}`);
-  return { hasHeldCall: heldThreads !== '', hasTimedOut, sleepStartsMs };
+  return { hasHeldCall, hasTimedOut, sleepStartsMs };
+}
+
+/**
+ * Runs krg-resume-wait for one frozen process, and returns whether the helper has restarted a held call.
+ *
+ * @throws if the helper fails, or takes more than `timeout` milliseconds
+ */
+export async function repairCalls(
+  nativeDirectory: string,
+  repairs: CallRepairs,
+  timeout: number,
+): Promise<boolean> {
+  const command = [join(nativeDirectory, 'krg-resume-wait')] as const;
+  const request = encodeRequest('CallRepairs', repairs);
+  return (await callHelper(command, request, 'CallRepairsDone', { timeout })).hadHeldCall;
 }
 
 async function readBlockedThreads(
@@ -153,13 +169,12 @@ async function recordSleepStarts(
   }
 }
 
-// Returns the helper's arguments TID:WAITED_MS.
-function waitedTimes(threads: readonly BlockedThread[], startsMs: ReadonlyMap<number, number>): string[] {
+function waitedTimes(threads: readonly BlockedThread[], startsMs: ReadonlyMap<number, number>): WaitedTime[] {
   const nowMs = performance.now();
   return threads
     .filter(hasTimeoutInMemory)
     .slice(0, MAX_TIMED_WAITS)
-    .map(({ tid }) => `${tid}:${Math.floor(nowMs - (startsMs.get(tid) ?? nowMs))}`);
+    .map(({ tid }) => ({ tid, waitedMs: Math.floor(nowMs - (startsMs.get(tid) ?? nowMs)) }));
 }
 
 // /proc does not show a call's result, so this filter only spares most processes the helper.

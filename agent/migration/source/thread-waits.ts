@@ -1,8 +1,6 @@
 // Preserves the blocking system calls of a process tree's threads across a migration. Without this module,
 // timed waits would fail with EINTR after a CRIU dump. The source node records each thread's call while the
 // tree is frozen, and patches the images after the dump so that the call restarts with the remaining time.
-import { join } from 'node:path';
-import { execFile } from '../../platform/linux/child-process';
 import { rewriteRegisters } from '../../platform/criu/image-registers';
 import {
   coreOf,
@@ -31,7 +29,9 @@ import {
 } from '../../platform/linux/proc/threads';
 import type { SleepTimes } from '../../platform/linux/sleep-times';
 import type { UserFiles } from '../../platform/native/user-files';
-import { refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
+import type { ProcessRef } from '../../platform/linux/proc/process-ref';
+import { toBits64, type ReissuedCall } from '../../platform/native/control';
+import { repairCalls } from './cut-calls';
 
 const NANOSLEEP = 35;
 const CLOCK_NANOSLEEP = 230;
@@ -229,33 +229,38 @@ export async function resumeWaitsLocally(
   processes: readonly ProcessRef[],
 ): Promise<void> {
   const elapsedMs = performance.now() - atMs;
-  const lines = new Map<number, string>();
+  const callsByPid = new Map<number, ReissuedCall[]>();
   for (const thread of threads.values()) {
-    const { outerPid, tid, call } = thread;
-    const restartedCall =
-      call === undefined || isRestartedByKernel(outerPid, call)
-        ? undefined
-        : syscallToReissue(call, { ...thread, asleepMs: thread.asleepMs + elapsedMs });
-    if (restartedCall !== undefined)
-      lines.set(
-        outerPid,
-        `${lines.get(outerPid) ?? ''}${[tid, call?.number, restartedCall.number, ...restartedCall.args].join(' ')}\n`,
-      );
+    const call = callToReissue(thread, elapsedMs);
+    if (call === undefined) continue;
+    if (!callsByPid.has(thread.outerPid)) callsByPid.set(thread.outerPid, []);
+    callsByPid.get(thread.outerPid)?.push(call);
   }
   const deadlineMs = performance.now() + RESUME_WAITS_TIMEOUT_MS;
   const errors: unknown[] = [];
-  for (const process of processes.filter(({ outerPid }) => lines.has(outerPid))) {
-    const options = {
-      input: lines.get(process.outerPid),
-      timeout: Math.ceil(deadlineMs - performance.now()),
-    };
-    if (options.timeout <= 0) throw new Error('the process tree has too many waiting processes');
-    const args = [`${process.outerPid}${refSuffix(process)}`];
-    await execFile(join(nativeDirectory, 'krg-resume-wait'), args, options).catch((error: unknown) =>
+  for (const process of processes) {
+    const reissuedCalls = callsByPid.get(process.outerPid);
+    if (reissuedCalls === undefined) continue;
+    const timeoutMs = Math.ceil(deadlineMs - performance.now());
+    if (timeoutMs <= 0) throw new Error('the process tree has too many waiting processes');
+    await repairCalls(nativeDirectory, { process, reissuedCalls }, timeoutMs).catch((error: unknown) =>
       errors.push(error),
     );
   }
   if (errors.length > 0) throw errors[0];
+}
+
+function callToReissue(thread: ThreadWait, elapsedMs: number): ReissuedCall | undefined {
+  const { outerPid, tid, call } = thread;
+  if (call === undefined || isRestartedByKernel(outerPid, call)) return undefined;
+  const restarted = syscallToReissue(call, { ...thread, asleepMs: thread.asleepMs + elapsedMs });
+  if (restarted === undefined) return undefined;
+  return {
+    tid,
+    interruptedSyscall: call.number,
+    newSyscall: Number(restarted.number),
+    arguments: restarted.args.map((value) => toBits64(BigInt.asUintN(64, value))),
+  };
 }
 
 // Spares the helper for the many threads that read or write something other than a socket.

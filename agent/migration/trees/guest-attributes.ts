@@ -1,14 +1,13 @@
 // Applies the changes of a deputy's attributes (attribute-sync.ts) to the guest, on the node that runs the guest.
 // A change never grants more than a migration would. The node's journal names each change that was not applied.
-import { join } from 'node:path';
 import type { AttributeChanges, Outcome, TreeRef__Output } from '../../../proto';
 import { failure, refusal } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import type { GuestRecord } from '../../platform/daemon/record-store';
-import { execFile } from '../../platform/linux/child-process';
 import { whyNotIdle } from '../../platform/linux/idle-priority';
-import { refSuffix } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import type { AttributeChange, TargetResult } from '../../platform/native/control';
+import { setAttributes } from '../../platform/native/procctl';
 import { enclosingGuestOf } from './nested-trees';
 
 export type GuestDependencies = Pick<
@@ -30,8 +29,7 @@ const LIMIT_NAMES =
 /** The change of one attribute. */
 interface Change {
   readonly name: string;
-  /** The change as an argument of `krg-procctl set`. */
-  readonly argument: string;
+  readonly message: AttributeChange;
   /** A tree that has run on an untrusted node loses such a value when the tree migrates. */
   readonly isPrivileged: boolean;
   /** With such a value, the guest could escape the idle priority on a workstation. */
@@ -80,20 +78,16 @@ async function applyChanges(
     ({ isPrivileged, isRealTime }) =>
       !(isPrivileged && sandbox?.isConfined === true) && !(isRealTime && isIdle),
   );
-  const target = `${outerPid}${refSuffix({ outerPid, startTicks: stat.startTicks, uid: user.uid })}`;
-  let errnos: string[];
+  const process = { outerPid, startTicks: stat.startTicks, uid: user.uid };
+  const request = { process, gid: user.gid, changes: allowed.map(({ message }) => message) };
+  let results: readonly TargetResult[];
   try {
-    const { stdout } = await execFile(
-      join(agent.nativeDirectory, 'krg-procctl'),
-      ['set', String(user.gid), target, ...allowed.map(({ argument }) => argument)],
-      { timeout: HELPER_TIMEOUT_MS, killSignal: 'SIGKILL' }, // the user can stop the helper
-    );
-    errnos = stdout.split('\n');
+    results = await setAttributes(agent.nativeDirectory, request, HELPER_TIMEOUT_MS);
   } catch (error) {
     return { refusal: failure('krg-procctl failed', error) };
   }
   const denied = requested
-    .filter((change) => errnos[allowed.indexOf(change)] !== '0')
+    .filter((change) => results[allowed.indexOf(change)]?.error !== 0)
     .map(({ name }) => name);
   if (denied.length > 0)
     agent.journal.add(
@@ -109,21 +103,27 @@ function listChanges({ nice, policy, priority = 0, oomScoreAdj, limits = [] }: A
     const hardLimits = LIMIT_NAMES.map((_, other) => (other === resource ? Number(hard ?? 0) : 0));
     return {
       name: `${LIMIT_NAMES[resource]} limit`,
-      argument: `limit:${resource}:${String(soft ?? 'keep')}:${String(hard ?? 'keep')}`,
+      message: {
+        limit: {
+          resource,
+          ...(soft === undefined ? {} : { soft: Number(soft) }),
+          ...(hard === undefined ? {} : { hard: Number(hard) }),
+        },
+      },
       isPrivileged: false, // the helper sets limits with only the user's privileges
       isRealTime: whyNotIdle(hardLimits, []) !== undefined,
     };
   });
   if (policy !== undefined) {
     const isRealTime = whyNotIdle([], [policy]) !== undefined;
-    const argument = `policy:${policy}:${priority}`;
-    changes.push({ name: 'scheduling policy', argument, isPrivileged: isRealTime, isRealTime });
+    const message = { policy: { policy, priority } };
+    changes.push({ name: 'scheduling policy', message, isPrivileged: isRealTime, isRealTime });
   }
   if (nice !== undefined)
-    changes.push({ name: 'nice value', argument: `nice:${nice}`, isPrivileged: nice < 0, isRealTime: false });
+    changes.push({ name: 'nice value', message: { nice }, isPrivileged: nice < 0, isRealTime: false });
   if (oomScoreAdj !== undefined) {
-    const argument = `oom:${oomScoreAdj}`;
-    changes.push({ name: 'oom_score_adj', argument, isPrivileged: oomScoreAdj < 0, isRealTime: false });
+    const message = { oomScoreAdj };
+    changes.push({ name: 'oom_score_adj', message, isPrivileged: oomScoreAdj < 0, isRealTime: false });
   }
   return changes;
 }

@@ -1,9 +1,8 @@
 // Connects migrated trees with their parents, on the home node. On the remote node, krg-stand-in has the parent's
 // PID. This module delivers the signals that guests send to the stand-in, and reports when the parent has exited.
-import { join } from 'node:path';
-import { execFile } from '../../platform/linux/child-process';
 import { readStat } from '../../platform/linux/proc/proc';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
+import { sendSignals } from '../../platform/native/procctl';
 import type { RemoteTree } from './remote-tree';
 
 const SIGNAL_TIMEOUT_MS = 10_000;
@@ -35,9 +34,15 @@ export class ParentLinks {
     if (user === undefined || record.taint !== undefined) return;
     if (parent?.pid !== record.ppid || record.ppid <= INIT_PID) return;
     const { uid, gid } = user === 'root' ? { uid: 0, gid: 0 } : user;
-    const args = ['kill', uid, gid, record.pid, signal, parent.outerPid].map(String);
-    const limits = { timeout: SIGNAL_TIMEOUT_MS, killSignal: 'SIGKILL' } as const; // the user can stop the helper
-    await execFile(join(this.nativeDirectory, 'krg-procctl'), args, limits).catch(() => undefined);
+    const request = {
+      uid,
+      gid,
+      kind: 'TARGET_PROCESS',
+      ids: [parent.outerPid],
+      signal,
+      sender: record.pid,
+    } as const;
+    await sendSignals(this.nativeDirectory, request, SIGNAL_TIMEOUT_MS).catch(() => undefined);
   }
 
   private currentParent(tree: RemoteTree): NodeProcess | undefined {

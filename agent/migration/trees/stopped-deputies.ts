@@ -2,11 +2,10 @@
 // replaces the guest on the home node. A deputy cannot catch SIGSTOP, so the agent polls the deputies' state.
 // The agent also continues a deputy whose guest was continued on the remote node, or has exited.
 import { constants } from 'node:os';
-import { join } from 'node:path';
 import { ownerUid } from '../../../proto';
-import { execFile } from '../../platform/linux/child-process';
 import { readStat } from '../../platform/linux/proc/proc';
 import { SENTINEL_COMM, type ProcessTable } from '../../platform/linux/process-table';
+import { sendSignals } from '../../platform/native/procctl';
 import { killDeputy, type RemoteTrees } from './remote-trees';
 
 const SIGNAL_TIMEOUT_MS = 5_000;
@@ -86,10 +85,16 @@ export class StoppedDeputies {
   // Sends SIGCONT with the deputy's own PID as sender, which tells the deputy not to forward the signal to
   // the guest.
   private continueDeputy(outerPid: number): void {
-    const args = ['kill', 0, 0, outerPid, constants.signals.SIGCONT, outerPid].map(String);
-    execFile(join(this.nativeDirectory, 'krg-procctl'), args, { timeout: SIGNAL_TIMEOUT_MS }).catch(
-      () => undefined,
-    );
+    const signal = constants.signals.SIGCONT;
+    const request = {
+      uid: 0,
+      gid: 0,
+      kind: 'TARGET_PROCESS',
+      ids: [outerPid],
+      signal,
+      sender: outerPid,
+    } as const;
+    sendSignals(this.nativeDirectory, request, SIGNAL_TIMEOUT_MS).catch(() => undefined);
   }
 
   // Returns the deputy's process group if the deputy is stopped, and has not run since `schedstat` was read.

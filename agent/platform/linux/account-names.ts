@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { Config } from '../config/config';
 import { isInAccountList, EVERYBODY, type AccountNames } from '../config/account-list';
-import { execFile, ProgramFailure } from './child-process';
+import { callHelper, encodeRequest } from '../native/helper-calls';
+import { ProgramFailure } from './child-process';
 
 const CACHE_TTL_MS = 10_000;
 const FAILURE_TTL_MS = 1_000;
@@ -71,9 +72,9 @@ function unnamed(uid: number): AccountNames {
 async function queryNames(uid: number): Promise<AccountNames> {
   try {
     const options = { timeout: LOOKUP_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
-    const { stdout } = await execFile(HELPER, ['--names', String(uid)], options);
-    const groups = [...stdout.matchAll(/^group \d+ (.*)$/gm)].map(([, name = '']) => name);
-    return { uid, name: /^user (.*)/.exec(stdout)?.[1], groups };
+    const request = encodeRequest('AccountQuery', { uid, isNamesOnly: true });
+    const { name, groups } = await callHelper([HELPER], request, 'AccountReply', options);
+    return { uid, name, groups: groups.map((group) => group.name) };
   } catch (error) {
     const reason = error instanceof ProgramFailure ? error.stderr.trim() || 'timed out' : String(error);
     throw new Error(`cannot look up the account of UID ${uid}: ${reason}`, { cause: error });

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { settlesWithin } from '../daemon/bounded-wait';
 import { TimeSlice } from '../daemon/time-slice';
-import { execFile } from './child-process';
+import { callHelper, encodeRequest } from '../native/helper-calls';
 import { readLockedFile } from './proc/exec-locked-entries';
 import { listTasks } from './proc/proc';
 import { attempt, readProcFile } from './proc/read-text';
@@ -98,10 +98,11 @@ async function readTaskClocks(
   nativeDirectory: string,
   cpus: ReadonlySet<number>,
 ): Promise<Map<number, number>> {
-  const running = execFile(join(nativeDirectory, 'krg-task-clocks'), [...cpus].map(String), {
+  const request = encodeRequest('TaskClockQuery', { cpus: [...cpus] });
+  const running = callHelper([join(nativeDirectory, 'krg-task-clocks')], request, 'TaskClocks', {
     timeout: HELPER_TIMEOUT_MS,
-  }).catch(() => ({ stdout: '' }));
+  }).catch(() => ({ clocks: [] }));
   // Even a killed helper needs its CPUs in order to exit.
-  const output = (await settlesWithin(running, HELPER_TIMEOUT_MS)) ? (await running).stdout : '';
-  return new Map([...output.matchAll(/^(\d+) ([\d.]+)$/gm)].map(([, cpu, ms]) => [Number(cpu), Number(ms)]));
+  const clocks = (await settlesWithin(running, HELPER_TIMEOUT_MS)) ? (await running).clocks : [];
+  return new Map(clocks.map(({ cpu, clockMs }) => [cpu, clockMs]));
 }

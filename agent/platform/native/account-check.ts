@@ -9,9 +9,11 @@ import { join } from 'node:path';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { Config } from '../config/config';
 import { whyNotListed } from '../linux/account-names';
-import { execFile, ProgramFailure } from '../linux/child-process';
+import { ProgramFailure } from '../linux/child-process';
 import type { FileUser } from '../linux/proc/credentials';
 import { subordinateArrivalReason } from '../linux/subordinate-ids';
+import type { AccountQuery } from './control';
+import { callHelper, encodeRequest } from './helper-calls';
 
 const CACHE_TTL_MS = 5_000;
 const LOOKUP_TIMEOUT_MS = 4_000; // shorter than the timeouts of the calls that wait for the lookup
@@ -39,14 +41,11 @@ export function lookUpAccount(
   uid: number,
   gids: readonly number[] = [],
 ): Promise<Account> {
-  const args = [uid, ...new Set(gids)].map(String);
-  const key = args.join(' ');
+  const query = { uid, gids: [...new Set(gids)], isNamesOnly: false };
+  const key = [uid, ...query.gids].join(' ');
   const cached = cache.get(key);
   if (cached !== undefined) return cached;
-  const options = { timeout: LOOKUP_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
-  const account = execFile(join(nativeDirectory, 'krg-account'), args, options).then(({ stdout }) =>
-    parseAccount(stdout),
-  );
+  const account = queryAccount(nativeDirectory, query);
   cache.set(key, account);
   account.then(
     () => setTimeout(() => cache.delete(key), CACHE_TTL_MS).unref(),
@@ -55,16 +54,18 @@ export function lookUpAccount(
   return account;
 }
 
-function parseAccount(output: string): Account {
-  const values = (kind: string): string[] =>
-    output.split('\n').flatMap((line) => (line.startsWith(`${kind} `) ? [line.slice(kind.length + 1)] : []));
+async function queryAccount(nativeDirectory: string, query: AccountQuery): Promise<Account> {
+  const { name, memberships, denial, groups } = await callHelper(
+    [join(nativeDirectory, 'krg-account')],
+    encodeRequest('AccountQuery', query),
+    'AccountReply',
+    { timeout: LOOKUP_TIMEOUT_MS, killSignal: 'SIGKILL' },
+  );
   return {
-    name: values('user')[0],
-    memberships: new Set(values('member').map(Number)),
-    denial: values('denied')[0]?.replace(/\.$/, ''),
-    groupNames: new Map(
-      values('group').map((text) => [Number.parseInt(text, 10), text.slice(text.indexOf(' ') + 1)]),
-    ),
+    name,
+    memberships: new Set(memberships),
+    denial: denial?.replace(/\.$/, ''),
+    groupNames: new Map(groups.map((group) => [group.gid, group.name])),
   };
 }
 

@@ -1,10 +1,12 @@
 // The agent's client for krg-exit-watch (native/exit-watch/main.c), which reports the exit status of processes
 // that are not the agent's children. The helper exits with the agent, and is restarted after a crash.
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { settlesWithin } from '../daemon/bounded-wait';
 import { spawn } from '../linux/child-process';
 import type { StartedProcess } from '../linux/proc/process-ref';
+import { decodeControl, type WatchEvent } from './control';
+import { FrameReader } from './frames';
+import { encodeRequest } from './helper-calls';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 
 /** A helper that does not respond must not keep programs from starting. */
@@ -21,12 +23,13 @@ export interface ProcessExit {
 }
 
 interface Watch {
+  readonly request: Buffer;
   readonly confirm: () => void;
   readonly onExit: (exit: ProcessExit) => void;
 }
 
 export class ExitWatch {
-  /** By request line. */
+  /** By `keyOf`. */
   private readonly watches = new Map<string, Watch>();
   private readonly restarts: HelperRestarts;
   private helper: ReturnType<typeof spawn> | undefined;
@@ -42,9 +45,12 @@ export class ExitWatch {
 
   /** Calls `onExit` once, when the process has exited. Resolves when the exit can no longer be missed. */
   async watch({ outerPid, startTicks }: StartedProcess, onExit: Watch['onExit']): Promise<void> {
-    const request = `${outerPid} ${startTicks}`;
-    const confirmed = new Promise<void>((confirm) => this.watches.set(request, { confirm, onExit }));
-    this.helper?.stdin?.write(`${request}\n`);
+    const watched = { outerPid, startTicks };
+    const request = encodeRequest('WatchedProcess', watched);
+    const confirmed = new Promise<void>((confirm) =>
+      this.watches.set(keyOf(watched), { request, confirm, onExit }),
+    );
+    this.helper?.stdin?.write(request);
     if (this.helper !== undefined) await settlesWithin(confirmed, CONFIRM_TIMEOUT_MS);
   }
 
@@ -62,22 +68,27 @@ export class ExitWatch {
       if (!this.isClosed)
         setTimeout(() => this.start(), this.restarts.recordCrash(describeExit(code, signal))).unref();
     });
-    if (helper.stdout) createInterface({ input: helper.stdout }).on('line', (line) => this.onReply(line));
-    helper.stdin?.write([...this.watches.keys()].map((request) => `${request}\n`).join(''));
+    const replies = new FrameReader();
+    helper.stdout?.on('data', (chunk: Buffer) => {
+      for (const { payload } of replies.push(chunk)) this.onEvent(decodeControl('WatchEvent', payload));
+    });
+    helper.stdin?.write(Buffer.concat([...this.watches.values()].map(({ request }) => request)));
   }
 
-  private onReply(line: string): void {
-    const [verb, pid, startTicks, status = UNKNOWN_STATUS] = line.split(' ');
-    const request = `${pid} ${startTicks}`;
-    const watch = this.watches.get(request);
+  private onEvent({ process, state, status = UNKNOWN_STATUS }: WatchEvent): void {
+    const watch = this.watches.get(keyOf(process));
     watch?.confirm();
-    if (verb === 'watching' || this.isClosed) return;
-    this.watches.delete(request);
-    watch?.onExit({ status: Number(status), isLate: verb === 'missed' });
+    if (state === 'WATCH_STARTED' || this.isClosed) return;
+    this.watches.delete(keyOf(process));
+    watch?.onExit({ status, isLate: state === 'WATCH_MISSED' });
   }
 
   close(): void {
     this.isClosed = true;
     this.helper?.stdin?.end();
   }
+}
+
+function keyOf({ outerPid, startTicks }: StartedProcess): string {
+  return `${outerPid} ${startTicks}`;
 }

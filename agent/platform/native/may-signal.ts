@@ -2,15 +2,12 @@
 // would let that user signal the process. The helper krg-procctl tests this by sending signal 0 with the
 // user's credentials.
 import { constants } from 'node:os';
-import { join } from 'node:path';
 import type { Actor__Output, Refusal } from '../../../proto';
-import { execFile } from '../linux/child-process';
 import { failure, refusal, RefusalError } from '../../../proto/errors';
+import { sendSignals } from './procctl';
 
 const CHECK_TIMEOUT_MS = 5_000;
 const { EPERM } = constants.errno;
-const NO_SIGNAL = '0';
-const NO_SENDER = '0';
 
 /** A process, by its cluster-wide PID and its PID in the agent's namespace. */
 export interface SignalTarget {
@@ -34,20 +31,12 @@ export async function checkSignalPermission(
 ): Promise<Refusal | undefined> {
   if (actor === null) return refusal('request-without-user');
   if (actor.uid === 0 || processes.length === 0) return undefined;
-  const pidArguments = processes.map(({ outerPid }) => String(outerPid));
+  const { uid, gid } = actor;
+  const ids = processes.map(({ outerPid }) => outerPid);
   try {
-    const { stdout } = await execFile(
-      join(nativeDirectory, 'krg-procctl'),
-      ['kill', String(actor.uid), String(actor.gid), NO_SENDER, NO_SIGNAL, ...pidArguments],
-      { timeout: CHECK_TIMEOUT_MS, killSignal: 'SIGKILL' }, // the user can stop the helper
-    );
-    const errors = stdout
-      .trim()
-      .split('\n')
-      .map((line) => Number.parseInt(line, 10));
-    if (errors.length < processes.length || errors.some(Number.isNaN))
-      throw new Error('krg-procctl returned an incomplete reply');
-    const forbidden = processes.find((_, index) => errors[index] === EPERM);
+    const request = { uid, gid, kind: 'TARGET_PROCESS', ids, signal: 0, sender: 0 } as const;
+    const results = await sendSignals(nativeDirectory, request, CHECK_TIMEOUT_MS);
+    const forbidden = processes.find((_, index) => results[index]?.error === EPERM);
     return forbidden === undefined ? undefined : refusal('process-not-permitted', { pid: forbidden.pid });
   } catch (error) {
     return failure(`cannot check the permissions of user ${actor.uid}`, error);

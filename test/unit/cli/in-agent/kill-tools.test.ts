@@ -17,7 +17,7 @@ import {
   formatSignalTable,
   translateSignal,
 } from '../../../../cli/in-agent/arguments/signal-names';
-import { parseWaitOutput } from '../../../../agent/api/processes/waits';
+import { toWaitReply } from '../../../../agent/api/processes/waits';
 import type { Process__Output } from '../../../../proto';
 import { captureTerminal } from '../standalone/captured-terminal';
 import { refusalLike, refusalStderr } from '../../../helpers/refusal-matchers';
@@ -164,9 +164,9 @@ test('converts a wait(2) status to a shell exit status', () => {
   expect([0, 5 << 8, 15, 9 | 0x80].map(shellStatus)).toEqual([0, 5, 143, 137]);
 });
 
-test('converts the output of krg-procctl to a wait result', () => {
-  expect(parseWaitOutput(7, 'waiting\nended 1280\n')).toEqual({ statusKnown: true, status: 1280 });
-  expect(parseWaitOutput(7, 'waiting\nended\n')).toEqual({ statusKnown: false, status: 0 });
-  expect(parseWaitOutput(7, '').refusal?.kind).toBe('not-found');
-  expect(parseWaitOutput(7, 'waiting\n').refusal?.kind).toBe('failed');
+test('converts the last event of krg-procctl to a wait result', () => {
+  expect(toWaitReply(7, { state: 'WAIT_ENDED', status: 1280 })).toEqual({ statusKnown: true, status: 1280 });
+  expect(toWaitReply(7, { state: 'WAIT_ENDED' })).toEqual({ statusKnown: false, status: 0 });
+  expect(toWaitReply(7, undefined).refusal?.kind).toBe('not-found');
+  expect(toWaitReply(7, { state: 'WAIT_STARTED' }).refusal?.kind).toBe('failed');
 });

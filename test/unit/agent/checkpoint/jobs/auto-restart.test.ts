@@ -1,9 +1,10 @@
 // Tests the cleanup when the automatic restart of a job fails after the preparation has succeeded. A job is a
 // process tree that krg checkpoints periodically and restarts after a failure.
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Manifest } from '../../../../../agent/checkpoint/store';
+import { printReply } from '../../../../helpers/fake-helper';
 import { scratchDirectory } from '../../../../helpers/scratch';
 import { restartJob } from '../../../../../agent/checkpoint/jobs/auto-restart';
 import { ok } from '../../../../../proto';
@@ -21,7 +22,9 @@ test('removes the copy of the images if the list of open files cannot be read', 
   const user = { uid: 4711, gid: 4711, groups: [] };
   const found = { manifest: { pid: 65_700, user, userName: '-' } as unknown as Manifest };
   const native = scratchDirectory();
-  symlinkSync('/bin/true', join(native.path, 'krg-account')); // reports no account
+  writeFileSync(join(native.path, 'krg-account'), `#!/bin/sh\n${printReply('AccountReply', {})}`, {
+    mode: 0o755,
+  });
   const restarted = restartJob(
     { nativeDirectory: native.path } as never,
     { prepare } as never,

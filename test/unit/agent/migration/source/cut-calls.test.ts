@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { continueCutCalls } from '../../../../../agent/migration/source/cut-calls';
+import { printReply } from '../../../../helpers/fake-helper';
 
 // Every thread is blocked in writev(2).
 jest.mock('../../../../../agent/platform/linux/proc/threads', () => ({
@@ -16,7 +17,7 @@ afterAll(() => rmSync(nativeDirectory, { recursive: true }));
 test.each([
   ['does not finish', 'exec sleep 1000', 100, true],
   ['gives up on a thread', 'exit 124', 15_000, true],
-  ['finishes', 'exit 0', 15_000, false],
+  ['finishes', printReply('CallRepairsDone', { hadHeldCall: false }), 15_000, false],
 ])('reports whether the time ran out if the helper %s', async (_title, script, timeoutMs, hasTimedOut) => {
   writeFileSync(join(nativeDirectory, 'krg-resume-wait'), `#!/bin/sh\n${script}`, { mode: 0o755 });
   const agent = { nativeDirectory, journal: { add: jest.fn() }, sleepTimes: { asleepMs: () => 0 } };

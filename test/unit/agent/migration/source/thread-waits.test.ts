@@ -3,6 +3,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { resumeWaitsLocally, type ThreadWait } from '../../../../../agent/migration/source/thread-waits';
+import { decodeControl } from '../../../../../agent/platform/native/control';
+import { FrameReader } from '../../../../../agent/platform/native/frames';
+import { printReply } from '../../../../helpers/fake-helper';
 
 const EPOLL_WAIT = 232;
 const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
@@ -25,12 +28,19 @@ const waitOf = (outerPid: number): ThreadWait => ({
 test('keeps the event loop running, and continues after the helper has failed for one process', async () => {
   const script = `#!/bin/sh
     cd ${directory}; until test -e loop-ran; do sleep 0.01; done
-    cat >>requests; case $1 in 100@*) exit 1; esac`;
+    test -e requests || { cat >requests; exit 1; }
+    cat >>requests; ${printReply('CallRepairsDone', { hadHeldCall: false })}`;
   writeFileSync(join(directory, 'krg-resume-wait'), script, { mode: 0o755 });
   setImmediate(() => writeFileSync(join(directory, 'loop-ran'), ''));
   const pids = [100, 101];
   const waits = { threads: new Map(pids.map((pid) => [pid, waitOf(pid)])), atMs: performance.now() };
   const processes = pids.map((outerPid) => ({ outerPid, startTicks: 1, uid: 1000 }));
   await expect(resumeWaitsLocally(directory, waits, processes)).rejects.toThrow('Command failed');
-  expect(readFileSync(join(directory, 'requests'), 'utf8')).toMatch(/^100 232 .*\n101 232 .*\n$/);
+  const requests = new FrameReader().push(readFileSync(join(directory, 'requests')));
+  expect(requests.map(({ payload }) => decodeControl('CallRepairs', payload))).toMatchObject(
+    pids.map((tid) => ({
+      process: { outerPid: tid },
+      reissuedCalls: [{ tid, interruptedSyscall: EPOLL_WAIT }],
+    })),
+  );
 });
