@@ -7,6 +7,7 @@ import { Writer } from 'protobufjs/light';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
 import { renumberExternalLeaders } from '../../agent/checkpoint/restart-images';
+import { filterReply } from '../../agent/cluster/rpc/untrusted-filter';
 import { assertOwnProcesses } from '../../agent/migration/common/sanitize-description';
 import { requiredCpuFeatures } from '../../agent/migration/source/required-cpu-features';
 import { ghostsIn } from '../../agent/platform/criu/image-ghosts';
@@ -158,6 +159,12 @@ test('the PIDs in a request for a listing', () =>
     };
     const listing = new ProcessListing(agent as never, {} as never, {} as never, () => 0, {} as never);
     return () => listing.list({ pids, withReasons: false, withRelatives: false, node: 0 });
+  }));
+
+test("the PIDs in a request for a listing, while an untrusted node's reply is filtered", () =>
+  expectNoSlowdown(ordinaryNumbers, collidingNumbers, (pids) => {
+    const context = { sender: { id: 2, isUntrusted: true }, request: { pids }, guests: new Map() };
+    return () => filterReply('ListProcesses', { processes: [], unreachable: [] }, context as never);
   }));
 
 test("the code addresses in a returned tree's description do not collide", () =>

@@ -9,6 +9,7 @@ import type {
   LogEntry__Output,
   Process__Output,
 } from '../../../proto';
+import { NumberSet } from '../../../proto/number-set';
 import { homeOf } from '../../../proto/pid';
 import type { MembershipMessage, MemberUpdate } from '../swim/messages';
 import { isTrustedKind, type ClusterNode } from './member-names';
@@ -45,7 +46,7 @@ const REPLY_FILTERS: { readonly [Name in PeerCallName]?: ReplyFilter<Name> } = {
   ListProcesses: {
     claimedPids: ({ processes }) => pidsOf(processes),
     apply: ({ processes }, { sender, request: { pids = [], withRelatives }, guests }) => {
-      const requested = new Set(pids);
+      const requested = new NumberSet(pids);
       const isRequested = ({ pid }: Process__Output): boolean =>
         requested.size === 0 || withRelatives === true || requested.has(pid);
       return { processes: filterProcesses(sender, processes.filter(isRequested), guests), unreachable: [] };
