@@ -45,6 +45,8 @@ export class RemoteTrees {
   private readonly recordStore: RecordStore<HomeRecord>;
   private readonly trees = new Map<number, RemoteTree>();
   private readonly deferredWrites = new DeferredWrites<RemoteTree>((tree) => this.writeIfTracked(tree));
+  /** The trees whose last deferred write has failed. `check` repeats the write. */
+  private readonly unwrittenTrees = new WeakSet<RemoteTree>();
   private readonly lockedPids = new Set<number>();
   /**
    * Set by the drain while this node is being removed from the cluster. No migration or launch to another node
@@ -279,8 +281,8 @@ export class RemoteTrees {
   }
 
   /**
-   * Like `commit`, but the write may happen later, and a failure is only logged. Use for changes that a restarted
-   * agent discovers again, and whose number a user or a remote node chooses.
+   * Like `commit`, but the write may happen later, and a failed write is logged and repeated. Use for changes that
+   * a restarted agent discovers again, and whose number a user or a remote node chooses.
    */
   update(tree: RemoteTree, record: HomeRecord): void {
     tree.record = record;
@@ -296,8 +298,11 @@ export class RemoteTrees {
     const { pid } = tree.record;
     try {
       if (this.trees.get(pid) === tree) this.recordStore.write(pid, tree.record);
+      this.unwrittenTrees.delete(tree);
     } catch (error) {
-      this.log.error({ pid, error: String(error) }, "cannot write the tree's record");
+      if (!this.unwrittenTrees.has(tree))
+        this.log.error({ pid, error: String(error) }, "cannot write the tree's record");
+      this.unwrittenTrees.add(tree);
     }
   }
 
@@ -576,6 +581,7 @@ export class RemoteTrees {
    */
   check(nowMs: number): void {
     for (const tree of this.all()) {
+      if (this.unwrittenTrees.has(tree)) this.deferredWrites.add(tree);
       tree.checkNodeFailure(nowMs);
       void tree.connectDeputies(this.isOriginal); // finds deputies that appeared since the last attempt
       if (tree.isJoined && (tree.record.unreportedKills?.length ?? 0) > 0) this.repeatExitReports(tree);

@@ -11,9 +11,13 @@ const [ROOT, CHILD] = [2 ** 22, 2 ** 22 + 1]; // above every PID
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
+const logError = jest.fn();
+const readRecord = (): HomeRecord | undefined =>
+  new RecordStore<HomeRecord>(join(scratch.path, 'homes'), 'power').get(ROOT);
+
 function newTrees(call: (...args: never[]) => Promise<unknown>): RemoteTrees {
   const peers = { name: String, call } as never;
-  const services = { add: () => undefined, isJobCgroupEmpty: () => true } as never;
+  const services = { add: () => undefined, error: logError, isJobCgroupEmpty: () => true } as never;
   const limits = { remote_timeout_s: 60 };
   const never = (): boolean => false;
   return new RemoteTrees(scratch.path, services, never, services, peers, limits, services, services, never);
@@ -114,10 +118,28 @@ test("checks other trees for failed nodes while one tree's node withholds a repl
   expect(checkNodeFailure).toHaveBeenCalledTimes(1);
 });
 
+test('repeats a failed write of the record, and logs the failure once', () => {
+  const trees = newTrees(() => new Promise(() => undefined));
+  const tree = trees.commit({ pid: ROOT, pids: [ROOT, CHILD], generation: 1, channels: [] } as never);
+  jest.spyOn(tree, 'connectDeputies').mockResolvedValue();
+  logError.mockClear();
+  const write = jest.spyOn(RecordStore.prototype, 'write').mockImplementation(() => {
+    throw new Error('ENOSPC');
+  });
+
+  tree.emit('ended', CHILD, 0, false);
+  trees.check(0);
+  trees.flushRecords();
+  write.mockRestore();
+  trees.check(0);
+  trees.flushRecords();
+
+  expect(readRecord()?.pids).toEqual([ROOT]);
+  expect(logError).toHaveBeenCalledTimes(1);
+});
+
 describe('when 100 deputies end at once, and each write of the record takes 30 ms', () => {
   const children = Array.from({ length: 100 }, (_, index) => CHILD + index);
-  const readRecord = (): HomeRecord | undefined =>
-    new RecordStore<HomeRecord>(join(scratch.path, 'homes'), 'power').get(ROOT);
   let [trees, writeCount, callCount] = [undefined as RemoteTrees | undefined, 0, 0];
 
   beforeEach(() => {
