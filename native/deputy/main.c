@@ -174,6 +174,19 @@ static void handle_keep_append(struct deputy *deputy, const struct frame *frame)
     free_control(request);
 }
 
+static void handle_node_silent(struct deputy *deputy, const struct frame *frame) {
+    LocalSignals *signals = UNPACK(local_signals, frame);
+    if (signals != NULL) deputy->local_signals = signals->mask;
+    free_control(signals);
+    act_on_local_signals(deputy);
+}
+
+static void handle_holder_timeout(struct deputy *deputy, const struct frame *frame) {
+    HolderTimeout *request = UNPACK(holder_timeout, frame);
+    if (request != NULL) deputy->holder_timeout_ms = request->timeout_ms;
+    free_control(request);
+}
+
 static void handle_exit(struct deputy *deputy, struct reader *reader) {
     uint32_t pid = read_u32(reader), status = read_u32(reader);
     if (!reader->ok || pid != deputy->relay.own_pid || deputy->is_stream_holder) return;
@@ -201,13 +214,8 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
     case FRAME_WATCH_GROUP:
         deputy->signals.represents_group = !deputy->guest_exited && !deputy->is_stream_holder;
         break;
-    case FRAME_NODE_SILENT:
-        if (frame->size == sizeof(uint32_t)) memcpy(&deputy->local_signals, frame->payload, frame->size);
-        act_on_local_signals(deputy);
-        break;
-    case FRAME_HOLDER_TIMEOUT:
-        if (frame->size == sizeof(uint32_t)) memcpy(&deputy->holder_timeout_ms, frame->payload, frame->size);
-        break;
+    case FRAME_NODE_SILENT: handle_node_silent(deputy, frame); break;
+    case FRAME_HOLDER_TIMEOUT: handle_holder_timeout(deputy, frame); break;
     case FRAME_QUIT: deputy->is_tree_lost = true; break;
     case FRAME_TAINTED: handle_tainted(deputy); break;
     case FRAME_ROOT_ENDED: home_tty_end_input(&deputy->tty); break;

@@ -138,7 +138,7 @@ async function startStreamHolder(name: string): Promise<{ deputy: LoneDeputy; re
 
 test('a disconnected stream holder exits after the timeout that the agent has set', async () => {
   const { deputy, reader } = await startStreamHolder('timeout-fifo');
-  deputy.link.send(FRAME.holderTimeout, Buffer.from(Uint32Array.of(1).buffer));
+  deputy.link.send(FRAME.holderTimeout, encodeControl('HolderTimeout', { timeoutMs: 1 }));
   await deputy.relink(0, false, FRAME.hello); // the reply proves that the holder has read the timeout
   deputy.link.close();
   expect(await text(new Socket({ fd: reader, writable: false }))).toBe('');

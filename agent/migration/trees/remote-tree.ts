@@ -302,7 +302,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     const budget = user === undefined ? undefined : budgetOfUser(user);
     if (budget !== undefined) deputyLink.chargeTo(budget);
     if (isInOtherNetworkNamespace(this.outerPid(pid)))
-      deputyLink.send(FRAME.holderTimeout, packNumbers([UNREACHABLE_HOLDER_TIMEOUT_MS]));
+      deputyLink.send(
+        FRAME.holderTimeout,
+        encodeControl('HolderTimeout', { timeoutMs: UNREACHABLE_HOLDER_TIMEOUT_MS }),
+      );
     deputyLink.on('frame', (frame) => this.onDeputyFrame(pid, frame));
     deputyLink.on('close', () => {
       if (this.deputies.get(pid) !== deputyLink) return;
@@ -599,7 +602,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       if (!reading.has(deputyLink) || this.warnedDeputies.has(deputyLink)) continue;
       const handled = this.record.suspension?.handledSignals[pid];
       const mask = handled === undefined ? ENDING_SIGNALS : ~(handled | HARMLESS_SIGNALS) >>> 0;
-      deputyLink.send(FRAME.nodeSilent, packNumbers([mask]));
+      deputyLink.send(FRAME.nodeSilent, encodeControl('LocalSignals', { mask }));
       this.warnedDeputies.add(deputyLink);
     }
   }
