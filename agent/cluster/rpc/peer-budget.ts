@@ -103,6 +103,20 @@ export class PeerBudget {
   }
 
   /**
+   * Like `measure`, but first waits while the budget is overdrawn. Use after an `await` that many messages can
+   * share, because their work would otherwise run in one turn of the event loop.
+   *
+   * @returns the result of `work`, or undefined if the wait would end after `deadlineMs` (`performance.now()`)
+   */
+  async measureWhenAllowed<Value>(work: () => Value, deadlineMs: number): Promise<Value | undefined> {
+    for (let waitMs = this.delayMs(); waitMs > 0; waitMs = this.delayMs()) {
+      if (performance.now() + waitMs > deadlineMs) return undefined;
+      await delay(Math.ceil(waitMs));
+    }
+    return this.measure(work, 0);
+  }
+
+  /**
    * Transforms a list whose cost the peer chooses, one slice per turn of the event loop. Each slice is charged,
    * and each slice but the first waits while the budget is overdrawn.
    *
@@ -117,20 +131,13 @@ export class PeerBudget {
     const deadlineMs = performance.now() + timeoutMs;
     const results: Mapped[] = [];
     for (let start = 0; start < items.length; start += sliceLength) {
-      if (start > 0 && !(await this.awaitTurn(deadlineMs))) return undefined;
-      results.push(...this.measure(() => mapSlice(items.slice(start, start + sliceLength)), 0));
+      const work = (): readonly Mapped[] => mapSlice(items.slice(start, start + sliceLength));
+      if (start > 0) await nextTurn();
+      const mapped = start === 0 ? this.measure(work, 0) : await this.measureWhenAllowed(work, deadlineMs);
+      if (mapped === undefined) return undefined;
+      results.push(...mapped);
     }
     return results;
-  }
-
-  // Returns false if the budget stays overdrawn beyond the deadline.
-  private async awaitTurn(deadlineMs: number): Promise<boolean> {
-    await nextTurn();
-    for (let waitMs = this.delayMs(); waitMs > 0; waitMs = this.delayMs()) {
-      if (performance.now() + waitMs > deadlineMs) return false;
-      await delay(Math.ceil(waitMs));
-    }
-    return true;
   }
 
   /** Runs `work`, which handles relay frames. A restricted peer can choose costly frames, so it pays in full. */

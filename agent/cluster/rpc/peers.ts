@@ -260,8 +260,18 @@ export class Peers extends EventEmitter<PeersEvents> {
     );
     if (!result.ok || id === this.self.id || isTrustedKind(sender)) return result;
     const remainingMs = Math.max(MIN_CONFIRM_TIMEOUT_MS, deadlineMs - performance.now());
-    const guests = await this.confirmGuests(sender, claimedPids(name, result.value), remainingMs);
-    return ok(budgetOf(sender).measure(() => filterReply(name, result.value, { sender, request, guests })));
+    const pids = claimedPids(name, result.value);
+    const guests = await this.confirmGuests(sender, pids, remainingMs);
+    const filter = (): PeerReply<Name> => filterReply(name, result.value, { sender, request, guests });
+    if (pids.length === 0) return ok(budgetOf(sender).measure(filter));
+    // Many replies may have waited for the same answer of a home node.
+    const reply = await budgetOf(sender).measureWhenAllowed(
+      filter,
+      Math.max(deadlineMs, performance.now() + MIN_CONFIRM_TIMEOUT_MS),
+    );
+    return reply === undefined
+      ? refuse('peer-timeout', { ...this.route(id), seconds: Math.round(timeoutMs / 100) / 10 })
+      : ok(reply);
   }
 
   /**
