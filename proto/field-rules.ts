@@ -10,6 +10,9 @@ export type Validator = (value: unknown) => string | undefined;
 /** The longest deadline that a drain accepts. */
 export const MAX_DRAIN_DEADLINE_MS = 3_600_000;
 
+/** The most targets of one kill or renice request. Each target takes some of the agent's main thread. */
+export const MAX_CONTROL_TARGETS = 4096;
+
 const KIB = 1 << 10;
 const MAX_DATE_MS = 8.64e15; // the range of `Date`
 const MAX_UPTIME_MS = 100 * 365 * 86_400_000;
@@ -180,6 +183,8 @@ export const LIST_LENGTHS: Readonly<Record<string, number | undefined>> = {
   'DumpReply.steps': MAX_STEPS,
   'Outcome.steps': MAX_STEPS,
   'AttributeChanges.limits': RESOURCE_COUNT,
+  'ControlRequest.targets': MAX_CONTROL_TARGETS,
+  'ControlReply.results': MAX_CONTROL_TARGETS,
 };
 
 /**

@@ -2,6 +2,7 @@
 // failures in the wording of kill(1) and renice(1).
 import { getSystemErrorMap } from 'node:util';
 import type { ControlResult__Output, ControlTarget } from '../../proto';
+import { MAX_CONTROL_TARGETS } from '../../proto/field-rules';
 import type { LocalAgent } from './agent-client';
 import { reportRefusal, type Terminal } from './command';
 
@@ -13,7 +14,8 @@ export interface ControlAction {
 }
 
 /**
- * Sends a signal or renice request to the agent, which obtains the caller's identity from the kernel.
+ * Sends a signal or renice request to the agent, which obtains the caller's identity from the kernel. A long
+ * list of targets takes several requests.
  *
  * @returns one result per target, or an exit status if the request failed and the error has been printed
  */
@@ -22,8 +24,17 @@ export async function requestControl(
   { action, value, targets }: ControlAction,
   terminal: Terminal,
 ): Promise<readonly ControlResult__Output[] | number> {
-  const reply = await agent.control({ action, value, targets: [...targets] });
-  return reply.ok ? reply.value.results : reportRefusal(reply.error, terminal);
+  const results: ControlResult__Output[] = [];
+  for (let start = 0; start < targets.length; start += MAX_CONTROL_TARGETS) {
+    const reply = await agent.control({
+      action,
+      value,
+      targets: targets.slice(start, start + MAX_CONTROL_TARGETS),
+    });
+    if (!reply.ok) return reportRefusal(reply.error, terminal);
+    results.push(...reply.value.results);
+  }
+  return results;
 }
 
 export function succeeded({ errno, message }: ControlResult__Output): boolean {

@@ -328,7 +328,7 @@ export class Signals {
     targets: readonly ControlTarget__Output[],
   ): Promise<Map<ControlTarget__Output, LocalTarget>> {
     const { table } = this.agent;
-    // A request can have 65,536 targets, and a refresh for each target would take minutes.
+    // A request can have thousands of targets, and a refresh for each target would take many seconds.
     const [isTableCurrent, timeSlice] = [targets.length > 1, new TimeSlice()];
     if (isTableCurrent) table.refreshChanged();
     const groupOf = createGroupResolver(this.agent);

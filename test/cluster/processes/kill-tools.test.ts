@@ -57,6 +57,16 @@ async function startSignalReporter(node: string): Promise<{ run: ReturnType<Lab[
   return { run, pid };
 }
 
+test('krgkill accepts more PIDs than one request can hold, and reports the right one as missing', async () => {
+  const { run, pid } = await startSignalReporter('n1');
+  const script = `true & gone=$!; wait; echo $gone; krgkill -0 $(yes ${pid} | head -n 5000) $gone`;
+  const { code, stdout, stderr } = await shell('n2', script);
+  await shell('n1', `kill ${pid}`);
+  await run.result();
+  expect(code).toBe(1);
+  expect(stderr.trim().split('\n')).toEqual([expect.stringContaining(stdout.trim())]);
+});
+
 test('krgkill signals a process from any node, wherever the process runs, and preserves the sender', async () => {
   const { run, pid } = await startSignalReporter('n1');
   let count = 0;

@@ -9,6 +9,11 @@ const tree = { pid: 131_172, generation: 1, migrationId: 12 };
 test.each<[string, object, string | undefined]>([
   ['TreeRef', tree, undefined],
   ['AttributeChanges', { nice: -20, limits: [{ resource: 15, soft: -1 }] }, undefined],
+  [
+    'ControlRequest',
+    { action: 'kill', targets: Array(4097).fill({ kind: 'process', id: 1 }) },
+    'targets has too many entries',
+  ],
   ['AttributeChanges', { policy: 0x40000001 }, 'policy is not between 0 and 7'],
   ['AttributeChanges', { limits: [{ resource: 16 }] }, 'limits.resource is not between 0 and 15'],
   ['TreeRef', { ...tree, pid: 2 ** 30 }, 'pid is not a valid PID'],
