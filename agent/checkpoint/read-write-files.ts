@@ -12,11 +12,10 @@ import { isValidUtf8 } from '../../proto/byte-text';
 import { refusal, RefusalError } from '../../proto/errors';
 import { formatBytes } from '../../scheduler/state/format';
 import { readWriteFiles } from '../platform/criu/images';
-import type { FileUser } from '../platform/linux/proc/credentials';
+import { idsOf, type FileUser } from '../platform/linux/proc/credentials';
 import {
   backUpPaths,
   isOnDisk,
-  formatUserArg,
   listWritablePaths,
   splitIntoBatches,
 } from '../migration/common/open-file-backups';
@@ -183,7 +182,7 @@ export class JobFileSnapshotter {
   private async flush(): Promise<void> {
     for (const { batch } of splitIntoBatches(this.written.map(({ path }) => path)))
       await this.agent.files
-        .runAlone(['flush', formatUserArg(this.user), ...batch])
+        .runAlone('flush', { user: idsOf(this.user), paths: batch })
         .catch(({ message }: Error) => {
           throw new RefusalError(refusal('open-file-backup-failed', { error: message }));
         });
@@ -243,9 +242,9 @@ export class JobFileSnapshotter {
     if (plan.skipReason !== '') return plan;
     await rm(this.directory, { recursive: true, force: true });
     await mkdir(this.directory, { mode: 0o700 });
-    const copyArgs = plan.copied.map(({ path, sizeBytes }) => `${sizeBytes}:${path}`);
+    const batch = { user: idsOf(user), directory: this.directory, first: 0 };
     // A checkpoint without the copies is still better than no checkpoint.
-    return files.run(['snapshot', formatUserArg(user), this.directory, ...copyArgs]).then(
+    return files.run('snapshot', { batch, files: plan.copied }).then(
       () => plan,
       (error: unknown) =>
         skippedSnapshot(`copying failed: ${error instanceof Error ? error.message : String(error)}`),

@@ -22,19 +22,23 @@ static bool belongs_to_root(const struct process_handle *process) {
            strstr(status, "\nUid:\t0\t0\t0\t0\n") != NULL;
 }
 
-int open_holder_file(const char *holder, const char *name, int flags) {
-    struct process_ref ref;
+int open_expected_holder_file(const struct process_ref *holder, const char *name, int flags) {
     struct process_handle process = {.pidfd = -1, .directory = -1};
     /* The start time is compared first, so that the failure is described here and not by open_process(). */
-    bool is_holder = parse_process_ref((pid_t)strtol(holder, NULL, 10), holder, &ref) &&
-                     has_start_ticks(ref.pid, ref.start_ticks) && open_process(&process, ref) &&
-                     belongs_to_root(&process);
+    bool is_holder = holder != NULL && has_start_ticks(holder->pid, holder->start_ticks) &&
+                     open_process(&process, *holder) && belongs_to_root(&process);
     int fd = is_holder ? openat(process.directory, name, flags | O_CLOEXEC) : -1;
     close_process(&process);
     if (is_holder) return fd;
     fail("the sandbox has ended");
     errno = ESRCH;
     return -1;
+}
+
+int open_holder_file(const char *holder, const char *name, int flags) {
+    struct process_ref ref;
+    bool is_valid = parse_process_ref((pid_t)strtol(holder, NULL, 10), holder, &ref);
+    return open_expected_holder_file(is_valid ? &ref : NULL, name, flags);
 }
 
 bool open_sandbox_namespaces(const char *holder, int namespace_fds[SANDBOX_NS_COUNT]) {

@@ -18,6 +18,10 @@ enum { SANDBOX_NS_MOUNT, SANDBOX_NS_UTS, SANDBOX_NS_NET, SANDBOX_NS_COUNT };
  */
 int open_holder_file(const char *holder, const char *name, int flags);
 
+/* Like open_holder_file(), for a holder that a control message names. NULL matches no process. */
+struct process_ref;
+int open_expected_holder_file(const struct process_ref *holder, const char *name, int flags);
+
 /*
  * Opens the sandbox's namespaces, with close-on-exec. For a sandbox without its own network, the network
  * namespace is the node's. Returns false with errno.

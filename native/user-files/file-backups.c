@@ -30,11 +30,10 @@ struct file_access {
     char acl[500]; /* 62 entries; a larger ACL counts as unknown */
 };
 
-/* Opens the array of `struct file_access` for the backups from `first` on. Call before dropping privileges.
- */
-static int open_access_list(const char *directory, size_t first, int flags) {
+/* Opens the batch's array of `struct file_access`. Call before dropping privileges. */
+static int open_access_list(const BackupBatch *batch, int flags) {
     char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/open-%zu.access", directory, first);
+    snprintf(path, sizeof path, "%s/open-%u.access", batch->directory, batch->first);
     return open(path, flags | O_NOFOLLOW | O_CLOEXEC, 0600);
 }
 
@@ -65,17 +64,17 @@ static void restore_access(int file, const struct file_access *access, mode_t mo
         fchmod(file, has_group ? mode : (mode & S_IRWXU) | common << 3 | common);
 }
 
-/*
- * Opens one backup file per entry of `files`, numbered from `first`. Call before dropping privileges, because
- * root owns `directory`.
- */
-static void open_copies(const char *directory, size_t first, int flags, int *copies, char *const *files) {
+/* Opens the first `count` backups of the batch. Call before dropping privileges, because root owns the
+ * directory. */
+static void open_copies(const BackupBatch *batch, size_t count, int flags, int *copies) {
     char name[32];
-    int directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", directory);
-    for (size_t i = 0; files[i] != NULL; i++) {
-        if (i == MAX_FILES) die(EXIT_USAGE, "more than %d files", MAX_FILES);
-        snprintf(name, sizeof name, "open-%zu", first + i);
+    require_entries(count);
+    if (count > MAX_FILES) die(EXIT_USAGE, "more than %d files", MAX_FILES);
+    if (batch->first > INT32_MAX) die(EXIT_USAGE, "invalid backup number %u", batch->first);
+    int directory_fd = open(batch->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", batch->directory);
+    for (size_t i = 0; i < count; i++) {
+        snprintf(name, sizeof name, "open-%zu", batch->first + i);
         copies[i] = openat(directory_fd, name, flags | O_NOFOLLOW | O_CLOEXEC, 0600);
     }
     close(directory_fd);
@@ -87,20 +86,20 @@ static bool copy_contents(int from, int to) {
     return count == 0;
 }
 
-void back_up_files(char *user, const char *directory, size_t first, char *const *files) {
+void back_up_files(const FileBackup *request) {
     int copies[MAX_FILES];
     const char *missing_path = NULL;
-    open_copies(directory, first, O_WRONLY | O_CREAT | O_TRUNC, copies, files);
-    int access_list = open_access_list(directory, first, O_WRONLY | O_CREAT | O_TRUNC);
-    drop_to_user(user);
-    for (size_t i = 0; files[i] != NULL; i++) {
+    open_copies(request->batch, request->n_paths, O_WRONLY | O_CREAT | O_TRUNC, copies);
+    int access_list = open_access_list(request->batch, O_WRONLY | O_CREAT | O_TRUNC);
+    drop_to_user(request->batch->user);
+    for (size_t i = 0; i < request->n_paths; i++) {
         struct stat file_stat;
-        int file = open_expected_file(files[i], O_RDONLY, 0, &file_stat);
-        if (file < 0 && errno == ENOENT) missing_path = files[i];
+        int file = open_expected_file(request->paths[i], O_RDONLY, 0, &file_stat);
+        if (file < 0 && errno == ENOENT) missing_path = request->paths[i];
         const struct file_access access =
             file < 0 ? (struct file_access){0} : access_of(file, file_stat.st_gid);
         if (write(access_list, &access, sizeof access) != sizeof access)
-            die(EXIT_REFUSED, "cannot write to %s: %m", directory);
+            die(EXIT_REFUSED, "cannot write to %s: %m", request->batch->directory);
         /*
          * On failure, leave the backup empty. For a file that had contents, an empty backup counts as
          * missing.
@@ -108,7 +107,7 @@ void back_up_files(char *user, const char *directory, size_t first, char *const 
         if (copies[i] >= 0 &&
             (file < 0 || file_stat.st_size > MAX_BYTES || !copy_contents(file, copies[i])) &&
             ftruncate(copies[i], 0) != 0)
-            die(EXIT_REFUSED, "cannot write to %s: %m", directory);
+            die(EXIT_REFUSED, "cannot write to %s: %m", request->batch->directory);
         if (file >= 0) close(file);
     }
     if (missing_path != NULL) die(EXIT_REFUSED, "%s disappeared before it could be copied", missing_path);
@@ -119,73 +118,73 @@ void back_up_files(char *user, const char *directory, size_t first, char *const 
  * first, and are checked for changes after the last copy. Even a read lock prevents the copy: the lock may be
  * the job's own, and a restarted job would rely on a lock that it no longer holds.
  */
-void snapshot_files(char *user, const char *directory, char *const *files) {
+void snapshot_files(const SizedFiles *request) {
     static struct {
         const char *path;
         int fd;
         struct stat file_stat;
     } sources[MAX_FILES];
     int copies[MAX_FILES];
-    open_copies(directory, 0, O_WRONLY | O_CREAT | O_EXCL, copies, files);
-    drop_to_user(user);
-    for (size_t i = 0; files[i] != NULL; i++) {
-        char *at;
-        off_t size = (off_t)strtoll(files[i], &at, 10);
-        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s: expected SIZE:FILE", files[i]);
-        if (copies[i] < 0) die(EXIT_REFUSED, "cannot write to %s", directory);
-        sources[i].path = at + 1;
+    open_copies(request->batch, request->n_files, O_WRONLY | O_CREAT | O_EXCL, copies);
+    drop_to_user(request->batch->user);
+    for (size_t i = 0; i < request->n_files; i++) {
+        if (copies[i] < 0) die(EXIT_REFUSED, "cannot write to %s", request->batch->directory);
+        sources[i].path = request->files[i]->path;
         sources[i].fd = open_expected_file(sources[i].path, O_RDONLY, 0, &sources[i].file_stat);
         if (sources[i].fd < 0) die(EXIT_REFUSED, "%s: %m", sources[i].path);
         struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
         if (fcntl(sources[i].fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK)
             die(EXIT_REFUSED, "%s is locked", sources[i].path);
-        if (!lock_whole_file(sources[i].fd, F_RDLCK) || sources[i].file_stat.st_size != size)
+        if (!lock_whole_file(sources[i].fd, F_RDLCK) ||
+            (uint64_t)sources[i].file_stat.st_size != request->files[i]->size_bytes)
             die(EXIT_REFUSED, "another process is writing to %s", sources[i].path);
     }
-    for (size_t i = 0; files[i] != NULL; i++) {
+    for (size_t i = 0; i < request->n_files; i++) {
         ssize_t count = 0;
         off_t left = sources[i].file_stat.st_size;
         while (left > 0 && (count = sendfile(copies[i], sources[i].fd, NULL, (size_t)left)) > 0)
             left -= count;
         if (count < 0) die(EXIT_REFUSED, "%s: %m", sources[i].path);
     }
-    for (size_t i = 0; files[i] != NULL; i++)
+    for (size_t i = 0; i < request->n_files; i++)
         if (!is_unchanged_since_stat(sources[i].fd, &sources[i].file_stat))
             die(EXIT_REFUSED, "another process is writing to %s", sources[i].path);
 }
 
-void recreate_files(char *user, const char *directory, size_t first, char *const *files) {
+void recreate_files(const FileRecreation *request) {
     int copies[MAX_FILES];
-    open_copies(directory, first, O_RDONLY, copies, files);
-    int access_list = open_access_list(directory, first, O_RDONLY);
-    drop_to_user(user);
+    open_copies(request->batch, request->n_files, O_RDONLY, copies);
+    int access_list = open_access_list(request->batch, O_RDONLY);
+    drop_to_user(request->batch->user);
     umask(0);
-    for (size_t i = 0; files[i] != NULL; i++) {
-        char *at;
+    for (size_t i = 0; i < request->n_files; i++) {
+        const RecreatedFile *wanted = request->files[i];
         struct stat backup_stat, created_stat;
         struct file_access access;
         if (read(access_list, &access, sizeof access) != sizeof access) access.is_known = false;
-        mode_t mode = (mode_t)strtoul(files[i], &at, 10) & 0777;
-        off_t min_size = *at == ':' ? (off_t)strtoll(at + 1, &at, 10) : -1;
-        if (*at != ':' || min_size < 0) die(EXIT_USAGE, "%s: expected MODE:SIZE:FILE", files[i]);
-        if (copies[i] < 0 || fstat(copies[i], &backup_stat) != 0 || backup_stat.st_size < min_size) continue;
-        int file = open_expected_file(at + 1, O_WRONLY | O_CREAT | O_EXCL, mode & S_IRWXU,
+        const mode_t mode = wanted->mode & 0777;
+        if (copies[i] < 0 || fstat(copies[i], &backup_stat) != 0 ||
+            (uint64_t)backup_stat.st_size < wanted->size_bytes)
+            continue;
+        int file = open_expected_file(wanted->path, O_WRONLY | O_CREAT | O_EXCL, mode & S_IRWXU,
                                       &created_stat); /* never overwrites an existing file */
         if (file >= 0) restore_access(file, &access, mode);
-        if (file >= 0 && !copy_contents(copies[i], file)) warn("cannot recreate %s: %m", at + 1);
+        if (file >= 0 && !copy_contents(copies[i], file)) warn("cannot recreate %s: %m", wanted->path);
         if (file >= 0) close(file);
     }
 }
 
-void flush_files(char *user, char *const *files) {
-    drop_to_user(user);
-    for (; *files != NULL; files++) {
+void flush_files(const FileFlush *request) {
+    require_entries(request->n_paths);
+    drop_to_user(request->user);
+    for (size_t i = 0; i < request->n_paths; i++) {
+        const char *path = request->paths[i];
         struct stat file_stat;
         /* Prefer reading, because inotify reports the close of a writable descriptor as a finished write. */
-        int file = open_expected_file(*files, O_RDONLY, 0, &file_stat);
-        if (file < 0 && errno == EACCES) file = open_expected_file(*files, O_WRONLY, 0, &file_stat);
+        int file = open_expected_file(path, O_RDONLY, 0, &file_stat);
+        if (file < 0 && errno == EACCES) file = open_expected_file(path, O_WRONLY, 0, &file_stat);
         if (file < 0) continue;
-        if (fdatasync(file) != 0 && errno != EINVAL) die(EXIT_REFUSED, "cannot flush %s: %m", *files);
+        if (fdatasync(file) != 0 && errno != EINVAL) die(EXIT_REFUSED, "cannot flush %s: %m", path);
         close(file);
     }
 }
@@ -207,16 +206,15 @@ static void verify_prefix(const char *path, int copy, off_t size) {
     close(file);
 }
 
-void verify_files(char *user, const char *directory, size_t first, char *const *files) {
+void verify_files(const SizedFiles *request) {
     int copies[MAX_FILES];
-    open_copies(directory, first, O_RDONLY, copies, files);
-    drop_to_user(user);
-    for (size_t i = 0; files[i] != NULL; i++) {
-        char *at;
+    open_copies(request->batch, request->n_files, O_RDONLY, copies);
+    drop_to_user(request->batch->user);
+    for (size_t i = 0; i < request->n_files; i++) {
         struct stat file_stat, backup_stat;
-        off_t size = (off_t)strtoll(files[i], &at, 10);
-        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s: expected SIZE:FILE", files[i]);
-        const char *path = at + 1;
+        const char *path = request->files[i]->path;
+        const uint64_t wanted_size = request->files[i]->size_bytes;
+        const off_t size = wanted_size > INT64_MAX ? INT64_MAX : (off_t)wanted_size;
         if (size == 0 || lstat(path, &file_stat) != 0) continue; /* CRIU reports a missing file */
         if (file_stat.st_size < size)
             die(EXIT_REFUSED, "%s is shorter than at the checkpoint (%lld bytes instead of %lld)", path,

@@ -9,7 +9,6 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/mount.h>
 #include <sys/msg.h>
 #include <sys/sem.h>
@@ -42,12 +41,13 @@ static const char *find_object(void) {
     return has_posix_queue() ? "a POSIX message queue" : NULL;
 }
 
-void print_ipc_object(const char *pid) {
+void find_ipc_object(const IpcSearch *request) {
+    const int pid = request->outer_pid;
     char path[64];
-    snprintf(path, sizeof path, "/proc/%d/ns/ipc", atoi(pid));
+    snprintf(path, sizeof path, "/proc/%d/ns/ipc", pid);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) return; /* the process has exited */
-    if (setns(fd, CLONE_NEWIPC) != 0) die(EXIT_REFUSED, "cannot enter the IPC namespace of %s: %m", pid);
+    if (setns(fd, CLONE_NEWIPC) != 0) die(EXIT_REFUSED, "cannot enter the IPC namespace of %d: %m", pid);
     const char *object = find_object();
-    if (object != NULL) fprintf(stderr, "%s\n", object);
+    if (object != NULL) print_reply(CONTROL(ipc_object, .description = control_string(object)));
 }

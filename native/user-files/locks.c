@@ -45,21 +45,21 @@ static int fetch_lock_copy(int server, struct lock_copy *lock) {
  * Makes the file server give up the mapped files of a process that migrates home, so that the process can
  * take its read locks there. A request with PID 0 has that effect; see copy_lock() in homefs/home/locks.h.
  */
-static void surrender_mapped_files(const char *from, char *const *locks) {
-    int source = connect_file_server(from);
+static void surrender_mapped_files(const LockHandover *request) {
+    int source = connect_file_server(request->from);
     confine_command(HANDOVER);
-    for (; *locks != NULL; locks++) {
-        struct lock_copy lock = {0};
-        if (sscanf(*locks, "%*u:%u", &lock.id) != 1) die(EXIT_USAGE, "invalid lock %s", *locks);
+    for (size_t i = 0; i < request->n_served_locks; i++) {
+        struct lock_copy lock = {.id = request->served_locks[i]->owner_id};
         int fd = fetch_lock_copy(source, &lock);
         if (fd >= 0) close(fd);
     }
 }
 
-static bool is_in_any(const char *path, char *const *directories) {
-    for (; **directories == '/'; directories++) {
-        size_t length = strlen(*directories);
-        if (strncmp(path, *directories, length) == 0 && (path[length] == '/' || path[length] == '\0'))
+static bool is_writable_export(const char *path, const LockHandover *request) {
+    for (size_t i = 0; i < request->n_writable_paths; i++) {
+        const char *directory = request->writable_paths[i];
+        size_t length = strlen(directory);
+        if (strncmp(path, directory, length) == 0 && (path[length] == '/' || path[length] == '\0'))
             return true;
     }
     return false;
@@ -71,14 +71,14 @@ static bool is_in_any(const char *path, char *const *directories) {
  * without such a descriptor: the guest takes its own shared lock, and homefs never holds locks on
  * directories. Exits for an exclusive lock, which would have to be released in between.
  */
-static bool may_enter_view(int fd, bool is_delegated, char *const *writable) {
+static bool may_enter_view(int fd, bool is_delegated, const LockHandover *request) {
     char name[48], path[PATH_MAX] = "", details[4096] = "";
     struct stat file;
     if (fstat(fd, &file) != 0) die(EXIT_REFUSED, "cannot examine a lock: %m");
     if (!S_ISREG(file.st_mode)) return is_delegated && S_ISSOCK(file.st_mode);
     snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
     if (readlink(name, path, sizeof path - 1) < 0) die(EXIT_REFUSED, "cannot examine a lock: %m");
-    if (file.st_nlink == 0 || is_in_any(path, writable)) return true;
+    if (file.st_nlink == 0 || is_writable_export(path, request)) return true;
     snprintf(name, sizeof name, "/proc/self/fdinfo/%d", fd);
     if (read_text(name, details, sizeof details) <= 0 || strstr(details, " WRITE ") != NULL)
         die(EXIT_REFUSED,
@@ -88,31 +88,49 @@ static bool may_enter_view(int fd, bool is_delegated, char *const *writable) {
     return false;
 }
 
-void hand_over_locks(const char *to, const char *from, char *const *locks) {
-    if (*to == '\0') {
-        surrender_mapped_files(from, locks);
+/* Sends a lock to the server `target` if the server may get the lock, and closes `fd`. Skips an `fd` of -1.
+ */
+static void pass_lock(const LockHandover *request, int target, struct lock_copy *lock, int fd) {
+    int unused_fd;
+    if (fd < 0) return;
+    bool is_wanted = !request->is_restricted || may_enter_view(fd, lock->kind == LOCK_KIND_PROCESS, request);
+    if (is_wanted &&
+        (send_lock_copy(target, lock, fd) != 0 || receive_lock_copy(target, lock, &unused_fd) != 0))
+        die(EXIT_REFUSED, "cannot hand over a lock: %m");
+    close(fd);
+}
+
+static void validate_handover(const LockHandover *request) {
+    require_entries(request->n_served_locks + request->n_local_locks);
+    if (request->from == NULL ? request->to == NULL || request->n_served_locks > 0
+                              : request->n_local_locks > 0)
+        die(EXIT_USAGE, "the locks do not fit the file servers in the request");
+    for (size_t i = 0; i < request->n_writable_paths; i++)
+        if (request->writable_paths[i][0] != '/')
+            die(EXIT_USAGE, "the export \"%s\" is not an absolute path", request->writable_paths[i]);
+}
+
+void hand_over_locks(const LockHandover *request) {
+    validate_handover(request);
+    if (request->to == NULL) {
+        surrender_mapped_files(request);
         return;
     }
-    char *const *writable = strcmp(*locks, "--writable") == 0 ? ++locks : NULL;
-    while (*locks != NULL && **locks == '/') locks++;
-    int target = connect_file_server(to), source = *from == '\0' ? -1 : connect_file_server(from), unused_fd;
+    int target = connect_file_server(request->to);
+    int source = request->from == NULL ? -1 : connect_file_server(request->from);
     confine_command(HANDOVER);
-    for (; *locks != NULL; locks++) {
-        struct lock_copy lock = {0};
-        long holder = 0, number = 0;
-        int fields = sscanf(*locks, "%u:%ld:%ld:%u", &lock.pid, &number, &holder, &lock.kind);
-        if (fields != (source < 0 ? 4 : 2)) die(EXIT_USAGE, "invalid lock %s", *locks);
-        uint32_t pid = lock.pid;
-        lock.id = (uint32_t)number;
-        int fd =
-            source < 0 ? copy_verified_descriptor(holder, number, *locks) : fetch_lock_copy(source, &lock);
-        lock.pid = pid;
-        if (fd < 0) continue;
-        bool is_wanted =
-            writable == NULL || may_enter_view(fd, source >= 0 && lock.kind == LOCK_KIND_PROCESS, writable);
-        if (is_wanted &&
-            (send_lock_copy(target, &lock, fd) != 0 || receive_lock_copy(target, &lock, &unused_fd) != 0))
-            die(EXIT_REFUSED, "cannot hand over a lock: %m");
-        close(fd);
+    for (size_t i = 0; i < request->n_local_locks; i++) {
+        const LocalLock *local = request->local_locks[i];
+        struct lock_copy lock = {.id = (uint32_t)local->descriptor->fd,
+                                 .pid = local->pid,
+                                 .kind = local->is_flock ? LOCK_KIND_FLOCK : LOCK_KIND_RANGE};
+        pass_lock(request, target, &lock, copy_expected_descriptor(local->descriptor));
+    }
+    for (size_t i = 0; i < request->n_served_locks; i++) {
+        const ServedLock *served = request->served_locks[i];
+        struct lock_copy lock = {.id = served->owner_id, .pid = served->pid};
+        int fd = fetch_lock_copy(source, &lock);
+        lock.pid = served->pid; /* the server's reply has overwritten `lock` */
+        pass_lock(request, target, &lock, fd);
     }
 }

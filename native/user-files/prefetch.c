@@ -14,9 +14,8 @@
 #include <linux/openat2.h>
 #include <malloc.h>
 #include <pthread.h>
-#include <stdio.h>
+#include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -24,7 +23,7 @@
 enum { READERS = 16, CHUNK_BYTES = 1 << 20 };
 
 static int root_fd;
-static pthread_mutex_t input_lock = PTHREAD_MUTEX_INITIALIZER;
+static atomic_size_t next_range;
 
 static void prefetch_range(const char *path, off_t at, off_t length, char *buffer) {
     struct open_how how = {.flags = O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
@@ -40,40 +39,38 @@ static void prefetch_range(const char *path, off_t at, off_t length, char *buffe
     close(file);
 }
 
-static void *run_prefetch_thread(void *unused) {
-    static char *line;
-    static size_t size;
+static void *run_prefetch_thread(void *argument) {
+    const PrefetchRanges *list = argument;
     char *buffer = malloc(CHUNK_BYTES);
-    for (long long at = 0, length = 0; buffer != NULL;) {
-        int path_offset = 0;
-        pthread_mutex_lock(&input_lock);
-        char *path = getdelim(&line, &size, '\0', stdin) > 0 &&
-                             sscanf(line, "%lld %lld %n", &at, &length, &path_offset) == 2 && path_offset > 0
-                         ? strdup(line + path_offset)
-                         : NULL;
-        pthread_mutex_unlock(&input_lock);
-        if (path == NULL) break;
-        prefetch_range(path, at, length, buffer);
-        free(path);
+    for (size_t i; buffer != NULL && (i = next_range++) < list->n_ranges;) {
+        const ResidentRange *range = list->ranges[i];
+        if (range->offset > INT64_MAX) continue;
+        prefetch_range(range->path, (off_t)range->offset,
+                       range->bytes > INT64_MAX ? INT64_MAX : (off_t)range->bytes, buffer);
     }
     free(buffer);
-    return unused;
+    return NULL;
 }
 
-void prefetch_files(const char *sandbox_holder, unsigned uid, unsigned gid) {
+void prefetch_files(const PrefetchTarget *target) {
     static const struct syscall_rule RULES[] = {ALLOW(openat2), ALLOW(pread64), ALLOW_THREADS};
     pthread_t readers[READERS];
     int count = 0;
-    root_fd = open_holder_file(sandbox_holder, "root", O_PATH | O_DIRECTORY);
+    const uid_t uid = target->uid;
+    const struct process_ref holder = to_process_ref(target->sandbox_holder);
+    root_fd = open_expected_holder_file(&holder, "root", O_PATH | O_DIRECTORY);
     if (root_fd < 0) die(EXIT_REFUSED, "cannot find the sandbox: %m");
     /*
      * The sandbox's FUSE mount rejects a process unless its real, effective and saved IDs all match the
      * user's.
      */
-    if (!switch_credentials(&(struct user){.uid = uid, .gid = gid}, uid == 0 ? 1 << CAP_DAC_READ_SEARCH : 0))
+    if (!switch_credentials(&(struct user){.uid = uid, .gid = target->gid},
+                            uid == 0 ? 1 << CAP_DAC_READ_SEARCH : 0))
         die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
     mallopt(M_ARENA_MAX, 1); /* glibc would read the number of CPUs from /sys */
     if (!ALLOW_ONLY_SYSCALLS(RULES)) die(EXIT_REFUSED, "%s", failure());
-    while (count < READERS && pthread_create(&readers[count], NULL, run_prefetch_thread, NULL) == 0) count++;
+    PrefetchRanges *list = READ_REQUEST(prefetch_ranges);
+    while (count < READERS && pthread_create(&readers[count], NULL, run_prefetch_thread, list) == 0) count++;
     while (count > 0) pthread_join(readers[--count], NULL);
+    free_control(list);
 }

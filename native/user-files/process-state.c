@@ -27,33 +27,18 @@ void forget_verified_process(void) {
     close_process(&cached);
 }
 
-static int copy_from_process(struct process_ref ref, long number) {
+int copy_expected_descriptor(const ExpectedDescriptor *expected) {
+    const struct process_ref ref = to_process_ref(expected->process);
     bool is_cached = cached.pidfd >= 0 && cached.ref.pid == ref.pid &&
                      cached.ref.start_ticks == ref.start_ticks && cached.ref.uid == ref.uid;
     if (!is_cached) close_process(&cached);
-    return is_cached || open_process(&cached, ref) ? copy_process_descriptor(&cached, (int)number) : -1;
+    return is_cached || open_process(&cached, ref) ? copy_process_descriptor(&cached, expected->fd) : -1;
 }
 
-int copy_expected_descriptor(const ExpectedDescriptor *expected) {
-    const ExpectedProcess *process = expected->process;
-    return copy_from_process((struct process_ref){.pid = process->outer_pid,
-                                                  .start_ticks = process->start_ticks,
-                                                  .uid = process->uid},
-                             expected->fd);
-}
-
-int copy_verified_descriptor(long pid, long number, const char *argument) {
-    struct process_ref ref;
-    if (!parse_process_ref((pid_t)pid, argument, &ref))
-        die(EXIT_USAGE, "%s: expected the suffix @START_TICKS/UID", argument);
-    return copy_from_process(ref, number);
-}
-
-int copy_socket(const char *argument) {
-    long pid, number;
-    if (sscanf(argument, "%ld:%ld", &pid, &number) != 2) die(EXIT_USAGE, "invalid socket %s", argument);
-    int fd = copy_verified_descriptor(pid, number, argument);
-    if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", argument);
+int copy_socket(const ExpectedDescriptor *expected) {
+    int fd = copy_expected_descriptor(expected);
+    if (fd < 0)
+        die(EXIT_REFUSED, "cannot get the socket %d:%d: %m", expected->process->outer_pid, expected->fd);
     return fd;
 }
 

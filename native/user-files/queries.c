@@ -11,25 +11,31 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-enum { MAX_QUERY_BYTES = 1 << 26, MAX_OUTPUT_BYTES = 65536 };
+enum { MAX_QUERY_BYTES = 1 << 26, MAX_OUTPUT_BYTES = 65536, MAX_REPLY_BYTES = 4096 };
 
-/* Executes a command line in a child, whose output is collected in a file. */
-static void query_run(const CommandLine *query, command_runner *run_command) {
-    static char output[MAX_OUTPUT_BYTES];
-    int status, file = memfd_create("output", MFD_CLOEXEC);
-    if (file < 0) die(EXIT_REFUSED, "cannot create a file for the output: %m");
+/* Reads the start of a child's output, and closes the file. Returns the number of bytes. */
+static size_t collect_output(int file, char *buffer, size_t size) {
+    ssize_t length = pread(file, buffer, size, 0);
+    close(file);
+    return length > 0 ? (size_t)length : 0;
+}
+
+/* Executes a command in a child, whose messages and replies are collected in files. */
+static void query_run(const CommandCall *query, command_runner *run_command) {
+    static char output[MAX_OUTPUT_BYTES], replies[MAX_REPLY_BYTES];
+    int status, file = memfd_create("output", MFD_CLOEXEC), reply_file = memfd_create("replies", MFD_CLOEXEC);
+    if (file < 0 || reply_file < 0) die(EXIT_REFUSED, "cannot create a file for the output: %m");
     if (fork_and_wait(&status)) {
-        char **args = calloc(query->n_args + 1, sizeof *args);
-        for (int fd = 0; fd <= STDERR_FILENO; fd++) dup2(file, fd); /* also hides the agent's queries */
-        if (args == NULL) die(EXIT_REFUSED, "out of memory");
-        for (size_t i = 0; i < query->n_args; i++) args[i] = query->args[i];
-        run_command((int)query->n_args, args);
+        dup2(file, STDIN_FILENO); /* hides the agent's queries */
+        dup2(reply_file, STDOUT_FILENO);
+        dup2(file, STDERR_FILENO);
+        run_command(query->name, &(struct frame){.payload = query->request.data, .size = query->request.len});
         exit(0);
     }
-    ssize_t length = pread(file, output, sizeof output - 1, 0);
-    output[length > 0 ? length : 0] = '\0';
-    close(file);
-    print_result(CONTROL(command_result, .has_succeeded = status == 0, .output = output));
+    output[collect_output(file, output, sizeof output - 1)] = '\0';
+    size_t reply_bytes = collect_output(reply_file, replies, sizeof replies);
+    print_result(CONTROL(command_result, .has_succeeded = status == 0, .output = output,
+                         .replies = control_bytes(replies, reply_bytes)));
 }
 
 static void handle_query(const struct frame *frame, command_runner *runner) {
@@ -52,7 +58,7 @@ static void handle_query(const struct frame *frame, command_runner *runner) {
     case FRAME_QUERY_UNIX_SOCKETS: query_unix_sockets(query = UNPACK_OR_DIE(expected_process, frame)); break;
     case FRAME_QUERY_OPTIONS: query_socket_options(query = UNPACK_OR_DIE(expected_descriptors, frame)); break;
     case FRAME_QUERY_WATCHES: query_watches(query = UNPACK_OR_DIE(watches_query, frame)); break;
-    case FRAME_QUERY_RUN: query_run(query = UNPACK_OR_DIE(command_line, frame), runner); break;
+    case FRAME_QUERY_RUN: query_run(query = UNPACK_OR_DIE(command_call, frame), runner); break;
     default: die(EXIT_USAGE, "unknown query %d", frame->type);
     }
     forget_verified_process();

@@ -1,7 +1,8 @@
 /*
- * Helpers for the query handlers of krg-user-files: open a process, print a result, and run a handler in a
- * child process.
+ * Helpers for the queries and commands of krg-user-files: open a process, print a result, and run a handler
+ * in a child process.
  */
+#include "lib/errors.h"
 #include "user-files/user-files.h"
 
 #include <errno.h>
@@ -13,18 +14,28 @@
 #include <unistd.h>
 
 bool open_expected_process(struct process_handle *process, const ExpectedProcess *expected) {
-    return open_process(process, (struct process_ref){.pid = expected->outer_pid,
-                                                      .start_ticks = expected->start_ticks,
-                                                      .uid = expected->uid});
+    return open_process(process, to_process_ref(expected));
 }
 
-void print_result(const void *message) {
+static void print_frame(enum frame_type type, const void *message) {
     size_t size;
     unsigned char header[FRAME_HEADER_BYTES], *payload = pack_control(message, &size);
-    write_u8(write_u32(header, (uint32_t)(1 + size)), FRAME_QUERY_RESULT);
+    write_u8(write_u32(header, (uint32_t)(1 + size)), (uint8_t)type);
     fwrite(header, 1, sizeof header, stdout);
     fwrite(payload, 1, size, stdout);
     free(payload);
+}
+
+void print_result(const void *message) {
+    print_frame(FRAME_QUERY_RESULT, message);
+}
+
+void print_reply(const void *message) {
+    print_frame(FRAME_HELPER_REPLY, message);
+}
+
+void require_entries(size_t count) {
+    if (count == 0) die(EXIT_USAGE, "the list in the request is empty");
 }
 
 bool fork_and_wait(int *status) {

@@ -40,10 +40,11 @@ static void clear_lists_of(const struct process_handle *process) {
     close(memory);
 }
 
-void clear_robust_lists(char *const *processes) {
-    struct process_ref ref;
-    for (struct process_handle process; *processes != NULL; processes++) {
-        if (!parse_process_ref(atoi(*processes), *processes, &ref) || !open_process(&process, ref)) continue;
+void clear_robust_lists(const ExpectedProcesses *request) {
+    require_entries(request->n_processes);
+    for (size_t i = 0; i < request->n_processes; i++) {
+        struct process_handle process;
+        if (!open_expected_process(&process, request->processes[i])) continue;
         clear_lists_of(&process);
         close_process(&process);
     }

@@ -4,27 +4,25 @@
  */
 #include "user-files/user-files.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/sem.h>
 
 enum { MAX_SEMAPHORES_PER_SET = 256 };
 
-/* Returns true if `list`, which has the form ",1,2,3,", contains `pid`. */
-static bool contains_pid(const char *list, int pid) {
-    char item[16];
-    snprintf(item, sizeof item, ",%d,", pid);
-    return strstr(list, item) != NULL;
+static bool contains_pid(const SemaphoreSearch *request, int pid) {
+    for (size_t i = 0; i < request->n_outer_pids; i++)
+        if (request->outer_pids[i] == pid) return true;
+    return false;
 }
 
-void find_semaphore_user(const char *pids, char *const *sets) {
+void find_semaphore_user(const SemaphoreSearch *request) {
+    require_entries(request->n_set_ids);
     confine_command(SEMAPHORES);
-    for (; *sets != NULL; sets++) {
+    for (size_t set = 0; set < request->n_set_ids; set++) {
+        const int id = request->set_ids[set];
         /* GETPID fails after the last semaphore of the set, and for a set that no longer exists. */
-        for (int i = 0, pid; i < MAX_SEMAPHORES_PER_SET && (pid = semctl(atoi(*sets), i, GETPID)) >= 0; i++) {
-            if (!contains_pid(pids, pid)) continue;
-            fprintf(stderr, "%d\n", pid);
+        for (int i = 0, pid; i < MAX_SEMAPHORES_PER_SET && (pid = semctl(id, i, GETPID)) >= 0; i++) {
+            if (!contains_pid(request, pid)) continue;
+            print_reply(CONTROL(semaphore_user, .outer_pid = pid));
             return;
         }
     }

@@ -17,7 +17,6 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <linux/sockios.h>
 #include <linux/tcp.h>
 #include <poll.h>
@@ -38,11 +37,11 @@ static int connect_proxy(const char *address) {
     return fd;
 }
 
-int *copy_sockets(char *const *args, size_t count, size_t stride) {
-    int *sockets = calloc(count / stride + 1, sizeof *sockets);
+int *allocate_sockets(size_t count) {
+    require_entries(count);
+    int *sockets = calloc(count, sizeof *sockets);
     if (sockets == NULL) die(EXIT_REFUSED, "out of memory");
     raise_descriptor_limit();
-    for (size_t i = 0; i < count / stride; i++) sockets[i] = copy_socket(args[i * stride]);
     return sockets;
 }
 
@@ -149,14 +148,19 @@ static void drain_replies(int proxy, int *outstanding, int max) {
     for (; *outstanding > max; (*outstanding)--) await_reply(proxy, "a socket");
 }
 
-void hand_over_sockets(const char *to, uint32_t tree_pid, char *const *sockets, bool waits_for_home) {
-    struct migrated_socket header = {.root_pid = tree_pid};
-    int proxy = connect_proxy(to), outstanding = 0;
+static struct migrated_socket header_for(uint32_t tree_pid) {
+    if (tree_pid == 0) die(EXIT_USAGE, "invalid root PID 0");
+    return (struct migrated_socket){.root_pid = tree_pid};
+}
+
+void hand_over_sockets(const SocketHandover *request, bool waits_for_home) {
+    require_entries(request->n_sockets);
+    struct migrated_socket header = header_for(request->tree_pid);
+    int proxy = connect_proxy(request->to), outstanding = 0;
     confine_command(HANDOVER);
-    for (; *sockets != NULL; sockets++) {
-        int fd = copy_socket(*sockets);
-        header.peer = 0;
-        sscanf(*sockets, "%*d:%*d:%" SCNu32, &header.peer);
+    for (size_t i = 0; i < request->n_sockets; i++) {
+        int fd = copy_socket(request->sockets[i]->descriptor);
+        header.peer = request->sockets[i]->peer_inode;
         reject_urgent_data(fd);
         if (!waits_for_home) reject_multicast(fd);
         if (send_migrated_socket(proxy, &header, fd, NULL) != 0)
@@ -171,9 +175,9 @@ void hand_over_sockets(const char *to, uint32_t tree_pid, char *const *sockets, 
     await_reply(proxy, "the connections");
 }
 
-void forward_sockets(const char *from, const char *to, uint32_t tree_pid) {
-    struct migrated_socket header = {.root_pid = tree_pid};
-    int source = connect_proxy(from), target = connect_proxy(to), fd, outstanding = 0;
+void forward_sockets(const SocketForwarding *request) {
+    struct migrated_socket header = header_for(request->tree_pid);
+    int source = connect_proxy(request->from), target = connect_proxy(request->to), fd, outstanding = 0;
     unsigned char *bytes;
     confine_command(HANDOVER);
     if (send_migrated_socket(source, &header, -1, NULL) != 0)
@@ -189,9 +193,11 @@ void forward_sockets(const char *from, const char *to, uint32_t tree_pid) {
     die(EXIT_REFUSED, "cannot receive the sockets from the network proxy: %m");
 }
 
-void disconnect_sockets(char *const *sockets, size_t count) {
+void disconnect_sockets(const ExpectedDescriptors *request) {
     static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
-    int *copies = copy_sockets(sockets, count, 1);
+    const size_t count = request->n_descriptors;
+    int *copies = allocate_sockets(count);
+    for (size_t i = 0; i < count; i++) copies[i] = copy_socket(request->descriptors[i]);
     confine_command(OPEN_DESCRIPTORS);
     for (size_t i = 0; i < count; i++)
         if (connect(copies[i], &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS) != 0)
@@ -261,30 +267,31 @@ static void reset_buffer_sizes(int fd) {
  * Restores a ping socket's ICMP identifier and peer, which CRIU omits. A failed bind is ignored, because
  * another process on this node may already use the identifier.
  */
-static void restore_ping(int fd, char *const *args) {
+static void restore_ping(int fd, const RestoredSocket *restored) {
     struct sockaddr_storage socket_address;
-    socklen_t size = parse_address(args[1], &socket_address);
+    socklen_t size = parse_address(restored->local, &socket_address);
     bind(fd, (void *)&socket_address, size);
-    size = parse_address(args[2], &socket_address);
+    size = parse_address(restored->remote, &socket_address);
     if (size > 0 && connect(fd, (void *)&socket_address, size) != 0)
         die(EXIT_REFUSED, "cannot restore a ping socket on the target: %m");
     close(fd);
 }
 
-static struct restored_connection start_connection(int fd, char *const *args) {
+static struct restored_connection start_connection(int fd, const RestoredSocket *restored) {
     static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
     struct sockaddr_storage local, remote;
-    struct restored_connection connection = {.fd = fd, .is_write_closed = strstr(args[0], ":w") != NULL};
+    struct restored_connection connection = {
+        .fd = fd, .is_write_closed = restored->kind == RESTORED_SOCKET_KIND__WRITE_CLOSED_CONNECTION};
     connection.flags = fcntl(connection.fd, F_GETFL);
     fcntl(connection.fd, F_SETFL, connection.flags | O_NONBLOCK);
     connect(connection.fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS); /* undoes CRIU's shutdown */
     reset_buffer_sizes(connection.fd);
-    socklen_t size = parse_address(args[1], &local);
-    socklen_t remote_size = parse_address(args[2], &remote);
+    socklen_t size = parse_address(restored->local, &local);
+    socklen_t remote_size = parse_address(restored->remote, &remote);
     if (!bind_in_repair_mode(connection.fd, &local, size))
-        die(EXIT_REFUSED, "cannot bind to %s on the target: %m", args[1]);
+        die(EXIT_REFUSED, "cannot bind to %s on the target: %m", restored->local);
     if (connect(connection.fd, (void *)&remote, remote_size) != 0 && errno != EINPROGRESS)
-        die(EXIT_REFUSED, "cannot reconnect to %s on the target: %m", args[2]);
+        die(EXIT_REFUSED, "cannot reconnect to %s on the target: %m", restored->remote);
     return connection;
 }
 
@@ -313,34 +320,38 @@ static void finish_connection(const struct restored_connection *connection, long
  * The user's CRIU chooses the sockets, and the user can keep copies. Outside the user's own sandbox, a socket
  * in repair mode or with a privileged port would let the user take over the port of another user's service.
  */
-static void require_network_namespace(const char *sandbox_holder, char *const *args, const int *sockets,
-                                      size_t count) {
+static void require_network_namespace(const SocketReconnection *request, const int *sockets) {
     struct stat expected, actual;
-    int sandbox = open_holder_file(sandbox_holder, "ns/net", O_RDONLY);
+    const struct process_ref holder = to_process_ref(request->sandbox_holder);
+    int sandbox = open_expected_holder_file(&holder, "ns/net", O_RDONLY);
     if (sandbox < 0 || fstat(sandbox, &expected) != 0) die(EXIT_REFUSED, "cannot find the sandbox: %m");
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < request->n_sockets; i++) {
+        const ExpectedDescriptor *restored = request->sockets[i]->descriptor;
         int network = ioctl(sockets[i], SIOCGSKNS);
         if (network < 0 || fstat(network, &actual) != 0 || actual.st_dev != expected.st_dev ||
             actual.st_ino != expected.st_ino)
-            die(EXIT_REFUSED, "the restored socket %s does not belong to the sandbox's network (%s)",
-                args[3 * i], sandbox_holder);
+            die(EXIT_REFUSED, "the restored socket %d:%d does not belong to the sandbox's network (%d)",
+                restored->process->outer_pid, restored->fd, holder.pid);
         close(network);
     }
     close(sandbox);
 }
 
-void reconnect_sockets(const char *sandbox_holder, char *const *args, size_t count) {
-    struct restored_connection *connections = calloc(count / 3 + 1, sizeof *connections);
+void reconnect_sockets(const SocketReconnection *request) {
+    const size_t count = request->n_sockets;
+    int *sockets = allocate_sockets(count);
+    struct restored_connection *connections = calloc(count, sizeof *connections);
     long long deadline_ms = now_ms() + HANDOVER_TIMEOUT_MS;
     size_t connecting = 0;
     if (connections == NULL) die(EXIT_REFUSED, "out of memory");
-    int *sockets = copy_sockets(args, count, 3);
-    require_network_namespace(sandbox_holder, args, sockets, count / 3);
+    for (size_t i = 0; i < count; i++) sockets[i] = copy_socket(request->sockets[i]->descriptor);
+    require_network_namespace(request, sockets);
     confine_command(SOCKET_REPAIR);
-    for (int *fd = sockets; count >= 3; fd++, args += 3, count -= 3) {
-        if (strstr(args[0], ":p") != NULL) restore_ping(*fd, args);
-        else if (strstr(args[0], ":r") != NULL) reset_sandbox_socket(*fd);
-        else connections[connecting++] = start_connection(*fd, args);
+    for (size_t i = 0; i < count; i++) {
+        const RestoredSocket *restored = request->sockets[i];
+        if (restored->kind == RESTORED_SOCKET_KIND__PING_SOCKET) restore_ping(sockets[i], restored);
+        else if (restored->kind == RESTORED_SOCKET_KIND__LOST_CONNECTION) reset_sandbox_socket(sockets[i]);
+        else connections[connecting++] = start_connection(sockets[i], restored);
     }
     free(sockets);
     for (size_t i = 0; i < connecting; i++) finish_connection(&connections[i], deadline_ms);

@@ -8,7 +8,6 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <netinet/udp.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -213,18 +212,18 @@ static bool is_allowed_option(const struct option *option) {
     return at < OPTION_COUNT;
 }
 
-static void set_options(int fd, const char *text) {
-    struct option option;
-    int value, length = 0;
-    for (; sscanf(text, "%d.%d=%d%n", &option.level, &option.name, &value, &length) == 3; text += length) {
-        if (is_allowed_option(&option)) write_option(fd, &option, value);
-        if (text[length] == ',') length++;
+static void set_options(int fd, SocketOption *const *options, size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        const struct option option = {options[i]->level, options[i]->name};
+        if (is_allowed_option(&option)) write_option(fd, &option, options[i]->value);
     }
 }
 
-void set_socket_options(char *const *args, size_t count) {
-    int *sockets = copy_sockets(args, count, 2);
+void set_socket_options(const SocketSettings *request) {
+    int *sockets = allocate_sockets(request->n_sockets);
+    for (size_t i = 0; i < request->n_sockets; i++) sockets[i] = copy_socket(request->sockets[i]->descriptor);
     confine_command(OPEN_DESCRIPTORS);
-    for (size_t i = 0; i < count / 2; i++) set_options(sockets[i], args[2 * i + 1]);
+    for (size_t i = 0; i < request->n_sockets; i++)
+        set_options(sockets[i], request->sockets[i]->options, request->sockets[i]->n_options);
     free(sockets);
 }

@@ -1,5 +1,5 @@
 /*
- * The `truncate` command of krg-user-files, which truncates files to their length at a checkpoint, because
+ * The `truncate` command of krg-user-files, which truncates a file to its length at a checkpoint, because
  * the restarted process appends the same data again. Also defines drop_to_user(), which other commands share.
  */
 #include "lib/errors.h"
@@ -8,28 +8,24 @@
 #include "user-files/user-files.h"
 
 #include <grp.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
 enum { MAX_GROUPS = 1024 };
 
-void drop_to_user(char *text) {
-    char *at = text;
-    gid_t groups[MAX_GROUPS];
-    size_t count = 0;
-    uid_t uid = (uid_t)strtoul(at, &at, 10);
-    gid_t gid = *at == ':' ? (gid_t)strtoul(at + 1, &at, 10) : (gid_t)-1;
-    while ((*at == ':' || *at == ',') && at[1] != '\0' && count < MAX_GROUPS)
-        groups[count++] = (gid_t)strtoul(at + 1, &at, 10);
-    if (gid == (gid_t)-1 || (*at != '\0' && at[1] != '\0'))
-        die(EXIT_USAGE, "invalid user credentials %s", text);
+void drop_to_user(const User *user) {
+    const uid_t uid = user->uid;
+    const gid_t gid = user->gid;
+    /* For setresuid(2) and setresgid(2), -1 means "unchanged". */
+    if (uid == (uid_t)-1 || gid == (gid_t)-1 || user->n_groups > MAX_GROUPS)
+        die(EXIT_USAGE, "invalid user credentials %u:%u with %zu groups", uid, gid, user->n_groups);
     int death_signal = 0;
     pid_t parent = getppid();
     prctl(PR_GET_PDEATHSIG, &death_signal);
     join_new_keyring();
-    if (setgroups(count, groups) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
+    if (setgroups(user->n_groups, user->groups) != 0 || setresgid(gid, gid, gid) != 0 ||
+        setresuid(uid, uid, uid) != 0)
         die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
     /*
      * A credential change clears the parent-death signal that fork_and_wait() set, so set the signal again.
@@ -39,19 +35,9 @@ void drop_to_user(char *text) {
     confine_command(USER_FILES);
 }
 
-void truncate_files(char *user, char *const *files) {
-    const char *failed_path = NULL, *failed_reason = NULL;
-    drop_to_user(user);
-    for (; *files != NULL; files++) {
-        char *at;
-        uint64_t inode = strtoull(*files, &at, 10);
-        off_t size = *at == ':' ? (off_t)strtoll(at + 1, &at, 10) : -1;
-        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s: expected INODE:SIZE:FILE", *files);
-        const char *reason = truncate_if_unchanged(at + 1, inode, size, 0, false);
-        if (reason == NULL) continue;
-        failed_path = at + 1;
-        failed_reason = reason;
-    }
-    if (failed_path != NULL)
-        die(EXIT_REFUSED, "%s may contain duplicate output: %s", failed_path, failed_reason);
+void truncate_file(const FileTruncation *request) {
+    const off_t size = request->size_bytes > INT64_MAX ? INT64_MAX : (off_t)request->size_bytes;
+    drop_to_user(request->user);
+    const char *reason = truncate_if_unchanged(request->path, request->inode, size, 0, false);
+    if (reason != NULL) die(EXIT_REFUSED, "%s may contain duplicate output: %s", request->path, reason);
 }

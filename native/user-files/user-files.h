@@ -1,8 +1,7 @@
 /*
  * Internal declarations of krg-user-files, the helper that accesses users' files and processes on behalf of
- * the agent (krgd). See main.c for the command line. Commands report a failure by exiting with a message.
- *
- * Every command argument that names a local process ends with "@START_TICKS/UID" (lib/process-handle.h).
+ * the agent (krgd). Commands report a failure by exiting with a message. proto/native/control.proto
+ * describes their requests and replies.
  */
 #pragma once
 #include "lib/control.h"
@@ -13,13 +12,13 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-/* Executes a command line of krg-user-files (see main.c). */
-typedef void command_runner(int argc, char **argv);
+/* Executes the command `name`. If `request` is NULL, the command reads its request from standard input. */
+typedef void command_runner(const char *name, const struct frame *request);
 
 /*
  * Answers queries from standard input until the input ends (see proto/native/control.proto). If a file
  * system hangs, only this process blocks, and the agent kills the process. `runner` executes the command
- * line of QUERY_RUN.
+ * of QUERY_RUN.
  */
 void serve_queries(command_runner *runner);
 
@@ -59,73 +58,47 @@ void query_watches(const WatchesQuery *query);
  */
 bool become_user(const User *user);
 
-/*
- * Passes lock descriptors to the krg-homefs file server at address `to`, for processes that migrate to that
- * server's remote node. Each lock is PID:NUMBER, held by the file server at `from`, with a NUMBER from
- * query_lock_numbers(). If `from` is empty, each lock is PID:DESCRIPTOR:HOLDER:KIND, held by the local
- * process HOLDER. If `to` is empty, the process migrates home. The call then only makes the server give
- * up the mapped files to which the locks belong, so that the process can lock the files at home.
- *
- * For a restricted server, `--writable` and the absolute paths of the writable exports precede the locks.
- */
-void hand_over_locks(const char *to, const char *from, char *const *locks);
+/* Passes lock descriptors to a krg-homefs file server. */
+void hand_over_locks(const LockHandover *request);
 
 /*
  * Clears the robust futex lists of frozen processes that will be killed but continue as copies elsewhere.
  * Their mutexes in shared memory then stay locked, and other processes get no EOWNERDEAD.
  */
-void clear_robust_lists(char *const *processes);
+void clear_robust_lists(const ExpectedProcesses *request);
+
+/* These commands search for the use of IPC objects, and reply only if they find such a use. */
+void find_semaphore_user(const SemaphoreSearch *request);
+void find_ipc_object(const IpcSearch *request);
 
 /*
- * Prints one of `pids` (",1,2,3,") to standard error if that process was the last to change a semaphore in
- * one of the System V `sets`.
+ * Passes the sockets of a frozen process tree to krg-netproxy. If the tree leaves or arrives at a remote
+ * node, the request names the proxy's remote end and `waits_for_home` is set. The call then waits until the
+ * home end has received the pending data.
  */
-void find_semaphore_user(const char *pids, char *const *sets);
-
-/* Prints to stderr which kind of object the IPC namespace of a process contains, unless it is empty. */
-void print_ipc_object(const char *pid);
-
-/*
- * Passes the sockets of a frozen process tree to the krg-netproxy at address `to`, so that the sockets stay
- * open on the home node. Each socket is PID:DESCRIPTOR. A connection to a service in /run adds ":INODE", the
- * inode of the peer socket.
- *
- * If the tree leaves or arrives at a remote node, `to` is the proxy's remote end and `waits_for_home` is set.
- * The call then waits until the home end has received the pending data.
- */
-void hand_over_sockets(const char *to, uint32_t tree_pid, char *const *sockets, bool waits_for_home);
+void hand_over_sockets(const SocketHandover *request, bool waits_for_home);
 
 /* Moves a tree's sockets from the krg-netproxy that serves one remote node to the proxy for the next node. */
-void forward_sockets(const char *from, const char *to, uint32_t tree_pid);
+void forward_sockets(const SocketForwarding *request);
 
-/* Disconnects syslog sockets, each given as PID:DESCRIPTOR. */
-void disconnect_sockets(char *const *sockets, size_t count);
-
-/*
- * Copies the socket that every `stride`th of `count` arguments names as PID:DESCRIPTOR, so that the command
- * can drop its privileges before it parses the other arguments. The caller frees the array.
- */
-int *copy_sockets(char *const *args, size_t count, size_t stride);
+/* Disconnects syslog sockets. */
+void disconnect_sockets(const ExpectedDescriptors *request);
 
 /*
- * Reconnects sockets that CRIU has recreated. Each socket takes three arguments: PID:DESCRIPTOR, the local
- * address and the remote address. The first argument may have a suffix:
- * - ":w": the process had shut the socket down for writing
- * - ":r": the peer was left behind, so the connection is reset
- * - ":p": a ping socket, whose port is the ICMP identifier
- *
- * Fails unless all sockets belong to the network namespace of `sandbox_holder` (lib/sandbox.h).
+ * Returns an array for the copies of `count` sockets, and raises the descriptor limit. A command copies all
+ * sockets first, so that it can drop its privileges before it uses another node's values. The caller frees
+ * the array.
  */
-void reconnect_sockets(const char *sandbox_holder, char *const *args, size_t count);
+int *allocate_sockets(size_t count);
 
-/*
- * Sets the options that CRIU does not restore on recreated sockets. Each socket takes two arguments:
- * PID:DESCRIPTOR, and options from query_socket_options() in the form "LEVEL.NAME=VALUE,...".
- */
-void set_socket_options(char *const *args, size_t count);
+/* Reconnects sockets that CRIU has recreated. Fails unless all sockets belong to the sandbox's network. */
+void reconnect_sockets(const SocketReconnection *request);
 
-/* Truncates files, each given as "INODE:SIZE:FILE", with the user's credentials. */
-void truncate_files(char *user, char *const *files);
+/* Sets options from query_socket_options() on recreated sockets. Ignores all other options. */
+void set_socket_options(const SocketSettings *request);
+
+/* Truncates a file with the user's credentials. */
+void truncate_file(const FileTruncation *request);
 
 /* What a confined command can still do. */
 enum command_profile {
@@ -142,58 +115,44 @@ void confine_command(enum command_profile profile);
 /* Lets later children call confine_command() without compiling a filter while a process is frozen. */
 void compile_allowlists(void);
 
-/* Permanently switches to the credentials "UID:GID:GROUP,GROUP...", and to the profile USER_FILES. */
-void drop_to_user(char *user);
+/* Permanently switches to the user's credentials, and to the profile USER_FILES. */
+void drop_to_user(const User *user);
 
 /*
- * Copies the user's files into `directory`, which root owns. Does not wait for the disk. Fails if a file no
- * longer exists. A file that is too large or unreadable gets an empty copy. Accepts up to 64 files, and
- * numbers their copies from `first`.
+ * Copies the user's files into the batch's directory. Does not wait for the disk. Fails if a file no longer
+ * exists. A file that is too large or unreadable gets an empty copy.
  */
-void back_up_files(char *user, const char *directory, size_t first, char *const *files);
+void back_up_files(const FileBackup *request);
 
 /*
- * Copies files, each given as "SIZE:FILE", into `directory` while their process is frozen. Does not wait for
- * the disk. Fails if a file cannot be copied, is locked, has another size, or changes during the copy.
+ * Copies files into the batch's directory while their process is frozen. Does not wait for the disk. Fails if
+ * a file cannot be copied, is locked, has another size, or changes during the copy.
  */
-void snapshot_files(char *user, const char *directory, char *const *files);
+void snapshot_files(const SizedFiles *request);
 
-/*
- * Recreates missing files from their copies in `directory`. Each file is "MODE:SIZE:FILE", in the same order
- * as for the backup. Copies shorter than SIZE are skipped.
- */
-void recreate_files(char *user, const char *directory, size_t first, char *const *files);
+/* Recreates missing files from their copies. */
+void recreate_files(const FileRecreation *request);
 
 /* Waits until the files' data is on disk. Skips a file that cannot be opened, such as a renamed file. */
-void flush_files(char *user, char *const *files);
+void flush_files(const FileFlush *request);
 
 /*
- * Fails if a file is shorter than SIZE, or if its first SIZE bytes differ from its copy in `directory`. Each
- * file is "SIZE:FILE", in the same order as for the backup. Skips missing files, and copies shorter than
- * SIZE. A file without a copy is checked only for its size.
+ * Fails if a file is shorter than `size_bytes`, or if its first `size_bytes` differ from its copy. Skips
+ * missing files, and copies shorter than `size_bytes`. A file without a copy is checked only for its size.
  */
-void verify_files(char *user, const char *directory, size_t first, char *const *files);
+void verify_files(const SizedFiles *request);
 
-/*
- * Reads the ranges "OFFSET LENGTH PATH" listed on standard input into the page cache. Uses the given
- * credentials, and resolves paths in the root directory of `sandbox_holder`. Skips unreadable ranges.
- */
-void prefetch_files(const char *sandbox_holder, unsigned uid, unsigned gid);
+/* Reads the PrefetchRanges that follow on standard input into the page cache. Skips unreadable ranges. */
+void prefetch_files(const PrefetchTarget *target);
 
 /* Duplicates a descriptor of a verified process (lib/process-handle.h). Returns -1 with errno on failure. */
 int copy_expected_descriptor(const ExpectedDescriptor *expected);
 
-/*
- * Like copy_expected_descriptor(), for a command. `argument` ends with "@START_TICKS/UID", by which the
- * process is verified.
- */
-int copy_verified_descriptor(long pid, long number, const char *argument);
-
 /* Makes the next copy of a descriptor verify the process anew. Call after each query. */
 void forget_verified_process(void);
 
-/* Calls copy_verified_descriptor() for an argument that starts with PID:DESCRIPTOR. Exits on failure. */
-int copy_socket(const char *argument);
+/* Like copy_expected_descriptor(), but exits on failure. */
+int copy_socket(const ExpectedDescriptor *expected);
 
 /*
  * Description of a socket.
@@ -224,6 +183,15 @@ bool open_expected_process(struct process_handle *process, const ExpectedProcess
 
 /* Appends a result of the current query to the buffer of standard output. */
 void print_result(const void *message);
+
+/*
+ * Appends a command's reply to the buffer of standard output. Unlike write_reply(), does not need sendto(2),
+ * which most allowlists omit. NULL stands for an empty reply.
+ */
+void print_reply(const void *message);
+
+/* Exits if a command's list has no entries. */
+void require_entries(size_t count);
 
 /*
  * Forks, for handlers that change credentials or may exit. Returns true in the child, which must exit.

@@ -2,29 +2,23 @@
 // node. The harness takes the place of the agents, and runs both ends of each proxy on this machine. Tests
 // can hand sockets from one proxied network to the next. A real migration moves the process with CRIU; here,
 // a new Python process takes over the socket in each network.
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { encodeControl } from '../../agent/platform/native/control';
+import { encodeControl, type HandedSocket, type RestoredSocket } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from './cluster-port';
 import { loopback, SandboxEndpoint } from './sandbox';
+import { rootProcess, runUserFiles } from './user-files';
 import { readStat } from '../../agent/platform/linux/proc/proc';
 
 export const UID = 1234; // assumed to be unused on this machine
 export const TREE_PID = 4242;
-const USER_FILES = join(__dirname, '../../native/build/krg-user-files');
-const run = promisify(execFile);
 
 /** Returns the argument that names one of root's processes as the holder of a sandbox. */
 export const holderOf = ({ pid = 0 }: { readonly pid?: number | undefined }): string =>
   `${pid}@${readStat(pid)?.startTicks}/0`;
-
-/** Runs krg-user-files as an agent would. Rejects with the program's error output on failure. */
-export const runUserFiles = async (...args: string[]): Promise<unknown> => run(USER_FILES, args);
 
 /**
  * A network namespace that is connected to this machine's network through both ends of krg-netproxy, as a
@@ -155,21 +149,33 @@ export async function startConnected(address = '127.0.0.1'): Promise<ConnectedPr
   };
 }
 
-/** Formats a descriptor of one of root's programs as an argument of krg-user-files. */
-export const socketArg = ({ pid }: Pick<Program, 'pid'>, fd: string): string =>
-  `${pid}:${fd}@${readStat(Number(pid))?.startTicks}/0`;
+/** Names a socket of one of root's programs for krg-user-files. */
+export const socketOf = ({ pid }: Pick<Program, 'pid'>, fd: string): HandedSocket => ({
+  descriptor: { process: rootProcess(Number(pid)), fd: Number(fd) },
+});
+
+/** Connects the new socket `it` of a program in `network` to the connection with the given addresses. */
+export async function reconnectSocket(
+  program: Program,
+  network: ProxiedNetwork,
+  [local = '', remote = '']: readonly string[],
+  kind: RestoredSocket['kind'] = 'OPEN_CONNECTION',
+): Promise<void> {
+  const { descriptor } = socketOf(program, await program.evaluate('it.fileno()'));
+  const sockets = [{ descriptor, kind, local, remote }];
+  await runUserFiles('connect', { sandboxHolder: rootProcess(network.holder.pid), sockets });
+}
 
 /**
  * Hands the program's socket `it` to the home end of `network`, which keeps the real connection open while
  * the program runs in that network.
  */
 export const shareSocket = async (program: Program, network: ProxiedNetwork): Promise<unknown> =>
-  runUserFiles(
-    'hand-over-local',
-    network.homeSockets,
-    String(TREE_PID),
-    socketArg(program, await program.evaluate('it.fileno()')),
-  );
+  runUserFiles('hand-over-local', {
+    to: network.homeSockets,
+    treePid: TREE_PID,
+    sockets: [socketOf(program, await program.evaluate('it.fileno()'))],
+  });
 /**
  * Detaches the program's socket `it` from the network `from`, so that a program elsewhere can take over the
  * connection. If `to` is given, passes the connection on to that network.
@@ -179,9 +185,10 @@ export const detachSocket = async (
   from: ProxiedNetwork,
   to?: ProxiedNetwork,
 ): Promise<void> => {
-  const socket = socketArg(program, await program.evaluate('it.fileno()'));
-  await runUserFiles('hand-over-remote', from.remoteSockets, String(TREE_PID), socket);
-  if (to !== undefined) await runUserFiles('forward', from.homeSockets, to.homeSockets, String(TREE_PID));
+  const socket = socketOf(program, await program.evaluate('it.fileno()'));
+  await runUserFiles('hand-over-remote', { to: from.remoteSockets, treePid: TREE_PID, sockets: [socket] });
+  if (to !== undefined)
+    await runUserFiles('forward', { from: from.homeSockets, to: to.homeSockets, treePid: TREE_PID });
 };
 
 /**
@@ -193,15 +200,14 @@ export async function takeOverSocket(
   previous: Program,
   network: ProxiedNetwork,
   addresses: readonly string[],
-  state = '',
+  kind?: RestoredSocket['kind'],
 ): Promise<Program> {
   const next = await Program.start(network);
   const family = addresses[0]?.startsWith('[') === true ? 'AF_INET6' : 'AF_INET';
   await next.evaluate(
     `it = socket.socket(socket.${family}); it.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)`,
   );
-  const socket = socketArg(next, `${await next.evaluate('it.fileno()')}${state}`);
-  await runUserFiles('connect', holderOf(network.holder), socket, ...addresses);
+  await reconnectSocket(next, network, addresses, kind);
   previous.end();
   await once(previous.process, 'exit');
   return next;

@@ -34,6 +34,7 @@ import { CheckpointSource } from '../../agent/migration/home/checkpoint-source';
 import { isBackupName } from '../../agent/migration/common/open-file-backups';
 import { manifestOf } from '../helpers/tree-manifest';
 import { storeManifest } from '../../agent/migration/common/tree-manifest';
+import type { FileBackup, FileFlush } from '../../agent/platform/native/control';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { identifyFiles } from '../../agent/migration/preflight/file-identity';
 import { ok, type FileIdentity } from '../../proto';
@@ -246,7 +247,10 @@ describe('a restart after the home node has failed', () => {
   test('takes no checkpoint unless the written files have been flushed', async () => {
     const run = jest.spyOn(files, 'runAlone').mockRejectedValueOnce(new Error('disk error'));
     await expect(checkpoint(['log'])).rejects.toThrow('disk error');
-    expect(run.mock.calls[0]?.[0]).toEqual(['flush', '0:0:', tempPath('log')]);
+    expect(run.mock.calls[0]).toEqual([
+      'flush',
+      { user: expect.objectContaining({ uid: 0, gid: 0, groups: [] }) as unknown, paths: [tempPath('log')] },
+    ]);
     run.mockRestore();
   });
 
@@ -265,7 +269,7 @@ describe('a restart after the home node has failed', () => {
     for (const name of names) writeFileSync(tempPath(name), name);
     const run = jest.spyOn(files, 'runAlone');
     await checkpoint(names);
-    const flushed = run.mock.calls.flatMap(([args]) => args.slice(2));
+    const flushed = run.mock.calls.flatMap(([, request]) => (request as FileFlush).paths);
     run.mockRestore();
     expect(flushed).toEqual(names.map(tempPath));
     expect(await completeAppendedFiles(home as never, 7, images, [])).toEqual(names.map(scan));
@@ -283,10 +287,11 @@ describe('a restart after the home node has failed', () => {
     const names = Array.from({ length: 65 }, (_, index) => `part${index}`);
     for (const name of names) writeFileSync(tempPath(name), name);
     // Sparse files stand in for the backups of large files.
-    const run = jest.spyOn(files, 'run').mockImplementationOnce(([, , directory]) => {
+    const run = jest.spyOn(files, 'run').mockImplementationOnce((_name, request) => {
+      const { directory } = (request as FileBackup).batch;
       writeFileSync(`${directory}/open-63`, 'part63');
       truncateSync(`${directory}/open-63`, 256 << 20);
-      return Promise.resolve('');
+      return Promise.resolve(Buffer.alloc(0));
     });
     await checkpoint(names).finally(() => run.mockRestore());
     expect(readdirSync(images).filter(isBackupName)).toEqual(['open-63']);

@@ -2,9 +2,10 @@
 // rolled back at a restart. Neither step may produce an inconsistent file or discard the writes of other
 // processes.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
+import { commandInput, USER_FILES } from '../helpers/user-files';
 
 const REPO_ROOT = join(__dirname, '../..');
 const scratch = scratchDirectory();
@@ -28,14 +29,13 @@ afterAll(() => scratch.remove());
  * - `back [WRAPPER...]` rolls `base` back and prints its first four bytes.
  * - `locked COMMAND...` runs a command while another process holds a lock on `base`.
  */
-function runScript(script: string): string {
+function runScript(script: string, cwd = mkdtempSync(join(scratch.path, 'disk-'))): string {
   const prelude = `
     mount -t tmpfs -o size=256k disk "$PWD"; cd "$PWD"; umask 022
     mkdir copies; echo then > copies/open-0; echo now > base
     sleep 0.05; since=$(date +%s%3N); sleep 0.05
     back() { "$@" ${program} copies \${since}:$PWD/base $truncation; head -c 4 base; }
     locked() { python3 -c 'import fcntl, subprocess, sys; fcntl.lockf(file := open("base", "r+"), fcntl.LOCK_EX); subprocess.run(sys.argv[1:])' "$@"; }`;
-  const cwd = mkdtempSync(join(scratch.path, 'disk-'));
   return spawnSync('unshare', ['-m', 'bash', '-c', `exec 2>&1\n${prelude}\n${script}`], {
     cwd,
     encoding: 'utf8',
@@ -101,20 +101,31 @@ test('sets aside a companion that was created after the checkpoint, and no other
   );
 });
 
+/** Returns a working directory for `runScript`, and a shell command that copies `base` into the directory `new`. */
+function prepareSnapshot(): { cwd: string; copy: string } {
+  const cwd = mkdtempSync(join(scratch.path, 'disk-'));
+  const batch = { user: { uid: 0, gid: 0 }, directory: 'new', first: 0 };
+  writeFileSync(
+    `${cwd}.request`,
+    commandInput('snapshot', { batch, files: [{ path: `${cwd}/base`, sizeBytes: 4 }] }),
+  );
+  return { cwd, copy: `${USER_FILES} snapshot < ${cwd}.request` };
+}
+
 test('refuses to copy a file that another process has locked for writing', () => {
-  const copy = `${REPO_ROOT}/native/build/krg-user-files snapshot 0:0: new 4:$PWD/base`;
-  expect(runScript(`mkdir new; locked ${copy}; rm new/*; ${copy} && cat new/open-0`)).toMatch(
+  const { cwd, copy } = prepareSnapshot();
+  expect(runScript(`mkdir new; locked ${copy}; rm new/*; ${copy} && cat new/open-0`, cwd)).toMatch(
     /^krg-user-files: \S+ is locked\nnow\n$/,
   );
 });
 
 test('refuses to copy a file that another process writes to during the copy', () => {
   const stopPrefix = 'strace -D -o trace -e trace=sendfile -e inject=sendfile:signal=STOP:when=1';
-  const copy = `${REPO_ROOT}/native/build/krg-user-files snapshot 0:0: new 4:$PWD/base`;
+  const { cwd, copy } = prepareSnapshot();
   const script = `mkdir new; ${stopPrefix} ${copy} &
     until grep -qs 'stopped by SIGSTOP' trace || ! kill -0 $!; do sleep 0.02; done
     echo new 1<> base; kill -CONT $!; wait`;
-  expect(runScript(script)).toMatch(/^krg-user-files: another process is writing to \S+\n$/);
+  expect(runScript(script, cwd)).toMatch(/^krg-user-files: another process is writing to \S+\n$/);
 });
 
 test.each([1, 2, 3, 4])(

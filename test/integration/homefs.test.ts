@@ -500,7 +500,7 @@ test('hands over the locks of a migrating process only after the server has ackn
   const locks = new HomeLocks(
     {
       nativeSockets: { address: (kind, id) => `${kind}-${id}` },
-      files: { run: (args) => (handedOver.push(args), Promise.resolve('')) },
+      files: { run: (name, request) => (handedOver.push([name, request]), Promise.resolve(Buffer.alloc(0))) },
       peers: { self: { id: 1, name: 'n1', address: '', port: 0 } },
     },
     {
@@ -523,7 +523,11 @@ test('hands over the locks of a migrating process only after the server has ackn
   signal('SIGCONT');
   await taken;
   expect(early).toBe(0);
-  expect(handedOver).toEqual([['locks', 'homefs-locks-sbox', '', `70001:1:${process.pid}:1@0/0`]]);
+  const descriptor = { process: { outerPid: process.pid, startTicks: 0, uid: 0 }, fd: 1 };
+  const localLocks = [{ pid: 70_001, descriptor, isFlock: true }];
+  expect(handedOver).toEqual([
+    ['locks', { to: 'homefs-locks-sbox', localLocks, servedLocks: [], isRestricted: false }],
+  ]);
 });
 
 test('lets a blocked process be killed while the home node is unreachable, and resumes the others afterwards', async () => {

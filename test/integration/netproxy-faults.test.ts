@@ -13,7 +13,7 @@ import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
-import { encodeControl } from '../../agent/platform/native/control';
+import { encodeControl, type HandedSocket } from '../../agent/platform/native/control';
 import { attempt } from '../../agent/platform/linux/proc/proc';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort, PREAMBLE_BYTES } from '../helpers/cluster-port';
@@ -25,12 +25,12 @@ import {
   shareSocket,
   ProxiedNetwork,
   Program,
-  runUserFiles,
   UID,
   TREE_PID,
   type ConnectedProgram,
-  socketArg,
+  socketOf,
 } from '../helpers/netproxy';
+import { runUserFiles } from '../helpers/user-files';
 import { eventually } from '../helpers/eventually';
 import {
   loopbackEndpoints,
@@ -154,29 +154,33 @@ withTun('delivers data that arrived before a connection reset', async () => {
 
 withTun('loses no client of a server that listens on several SO_REUSEPORT sockets', async () => {
   const [firstNode, secondNode] = nodes;
-  const listen = async (server: Program, port: string): Promise<string[]> => {
+  const listen = async (server: Program, port: string): Promise<HandedSocket[]> => {
     await server.evaluate('all = [socket.socket(), socket.socket()]');
     await server.evaluate('for s in all: s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)');
     await server.evaluate(`all[0].bind(('127.0.0.1', ${port})); all[1].bind(all[0].getsockname())`);
     await server.evaluate('for s in all: s.listen()');
     return [
-      socketArg(server, await server.evaluate('all[0].fileno()')),
-      socketArg(server, await server.evaluate('all[1].fileno()')),
+      socketOf(server, await server.evaluate('all[0].fileno()')),
+      socketOf(server, await server.evaluate('all[1].fileno()')),
     ];
   };
   const first = await Program.start();
   const sockets = await listen(first, '0');
   const port = await first.evaluate('all[0].getsockname()[1]');
-  await runUserFiles('hand-over-local', firstNode.homeSockets, String(TREE_PID), ...sockets);
+  await runUserFiles('hand-over-local', { to: firstNode.homeSockets, treePid: TREE_PID, sockets });
   const second = await Program.start(firstNode);
   const later = await listen(second, port);
   firstNode.settle(true);
   first.end();
-  await runUserFiles('hand-over-remote', firstNode.remoteSockets, String(TREE_PID), ...later);
+  await runUserFiles('hand-over-remote', { to: firstNode.remoteSockets, treePid: TREE_PID, sockets: later });
   const callers = Array.from({ length: 20 }, () => connect(Number(port), '127.0.0.1'));
   const answers = callers.map(async (caller) => String((await once(caller, 'data'))[0]));
   await Promise.all(callers.map((caller) => once(caller, 'connect')));
-  await runUserFiles('forward', firstNode.homeSockets, secondNode.homeSockets, String(TREE_PID));
+  await runUserFiles('forward', {
+    from: firstNode.homeSockets,
+    to: secondNode.homeSockets,
+    treePid: TREE_PID,
+  });
   const third = await Program.start(secondNode);
   await listen(third, port);
   secondNode.settle(true);
@@ -199,12 +203,11 @@ print(f'{s.fileno()} {s.getsockname()[1]}', flush=True); input()`;
     const [fd = '', port] = String((await once(original.stdout, 'data'))[0])
       .trim()
       .split(' ');
-    await runUserFiles(
-      'hand-over-local',
-      node.homeSockets,
-      String(TREE_PID),
-      socketArg({ pid: String(original.pid) }, fd),
-    );
+    await runUserFiles('hand-over-local', {
+      to: node.homeSockets,
+      treePid: TREE_PID,
+      sockets: [socketOf({ pid: String(original.pid) }, fd)],
+    });
     const copy = await Program.start(node);
     await copy.evaluate(`s = socket.create_server(('127.0.0.1', ${port}), reuse_port=True)`);
     node.settle(false);
@@ -268,12 +271,11 @@ withTun('resumes a connection immediately when the migration is refused halfway'
   firstNode.settle(true);
   await second.evaluate('strange = socket.socket()');
   const sockets = [await second.evaluate('it.fileno()'), await second.evaluate('strange.fileno()')];
-  const leaving = runUserFiles(
-    'hand-over-remote',
-    firstNode.remoteSockets,
-    String(TREE_PID),
-    ...sockets.map((fd) => socketArg(second, fd)),
-  );
+  const leaving = runUserFiles('hand-over-remote', {
+    to: firstNode.remoteSockets,
+    treePid: TREE_PID,
+    sockets: sockets.map((fd) => socketOf(second, fd)),
+  });
   await expect(leaving).rejects.toThrow('disconnected, or connected to another process');
   const received = once(peerSocket, 'data');
   await second.evaluate("it.sendall(b'still here')");
@@ -514,7 +516,7 @@ describe('the home endpoint, facing a malicious remote node,', () => {
         .flatMap((path) => attempt(() => readFileSync(path, 'utf8').match(/^tfd:/gm)) ?? []).length;
     await exchange(MESSAGE.departure, departure);
     const withoutFlow = countWatches();
-    await runUserFiles('forward', sockets, nodes[0].homeSockets, String(TREE_PID));
+    await runUserFiles('forward', { from: sockets, to: nodes[0].homeSockets, treePid: TREE_PID });
     await exchange(MESSAGE.departureCanceled, Buffer.alloc(0));
     remote.send(MESSAGE.reset, 2, Buffer.alloc(0));
     // An entry that stays in the epoll set points to the freed flow.
@@ -539,8 +541,8 @@ describe('the home endpoint, facing a malicious remote node,', () => {
       2,
       Buffer.concat([encodeUint64(0), Buffer.from(Uint32Array.of(TREE_PID, 0).buffer)]),
     );
-    await expect(runUserFiles('forward', sockets, nodes[0].homeSockets, String(TREE_PID))).rejects.toThrow(
-      'cannot receive the sockets',
-    );
+    await expect(
+      runUserFiles('forward', { from: sockets, to: nodes[0].homeSockets, treePid: TREE_PID }),
+    ).rejects.toThrow('cannot receive the sockets');
   });
 });

@@ -10,15 +10,13 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import {
-  holderOf,
   startConnected,
   takeOverSocket,
   detachSocket,
   shareSocket,
   ProxiedNetwork,
   Program,
-  runUserFiles,
-  socketArg,
+  reconnectSocket,
 } from '../helpers/netproxy';
 import { withTun } from '../helpers/tun';
 
@@ -133,8 +131,7 @@ withTun('loses no data when a migration is rolled back', async () => {
   const abortMigration = async (last: Program, place: ProxiedNetwork): Promise<void> => {
     const next = await Program.start(place);
     await next.evaluate('it = socket.socket()');
-    const socket = socketArg(next, await next.evaluate('it.fileno()'));
-    await runUserFiles('connect', holderOf(place.holder), socket, ...addresses);
+    await reconnectSocket(next, place, addresses);
     place.settle(false);
     next.end();
     await last.evaluate("it.sendall(b'here ')");

@@ -10,9 +10,10 @@ import { join } from 'node:path';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
-import { clusterPort, dialEndpoint, NATIVE_DIRECTORY, PREAMBLE_BYTES } from '../helpers/cluster-port';
+import { clusterPort, dialEndpoint, PREAMBLE_BYTES } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';
-import { holderOf, Program, socketArg, TREE_PID, UID } from '../helpers/netproxy';
+import { holderOf, Program, socketOf, TREE_PID, UID } from '../helpers/netproxy';
+import { commandInput, USER_FILES } from '../helpers/user-files';
 import { encodeUint64, loopbackEndpoints, MESSAGE } from '../helpers/raw-network';
 import { loopback, SandboxEndpoint } from '../helpers/sandbox';
 import { withTun } from '../helpers/tun';
@@ -410,9 +411,9 @@ describe('the remote endpoint', () => {
   async function depart(
     tries = 3,
   ): Promise<{ helper: ChildProcess; exited: Promise<unknown>; departure: Buffer }> {
-    const socket = socketArg(guest, await guest.evaluate('it.fileno()'));
-    const args = ['hand-over-remote', sockets, String(TREE_PID), socket];
-    const helper = spawn(join(NATIVE_DIRECTORY, 'krg-user-files'), args);
+    const socket = socketOf(guest, await guest.evaluate('it.fileno()'));
+    const helper = spawn(USER_FILES, ['hand-over-remote']);
+    helper.stdin.end(commandInput('hand-over-remote', { to: sockets, treePid: TREE_PID, sockets: [socket] }));
     cleanups.push(() => helper.kill('SIGKILL'));
     const exited = once(helper, 'close');
     const isAnnounced = (): boolean => link.messages.some(({ type }) => type === MESSAGE.departure);

@@ -13,12 +13,13 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import type { RecreatedFile } from '../../agent/platform/native/control';
 import { PYTHON } from '../helpers/sandbox';
 import { scratchDirectory } from '../helpers/scratch';
+import { commandInput, USER_FILES } from '../helpers/user-files';
 
 const USER = 51_000;
 const TEAM = 51_001; // a supplementary group of the user
-const KRG_USER_FILES = join(__dirname, '../../native/build/krg-user-files');
 const scratch = scratchDirectory();
 const checkpointDir = join(scratch.path, 'saved');
 const userDir = join(scratch.path, 'own');
@@ -28,16 +29,14 @@ const [renamed, removed, modified] = ['renamed', 'removed', 'kept'].map((name) =
   string,
 ];
 
-const runUserFiles = (...args: string[]): string => {
-  const { stderr } = spawnSync(KRG_USER_FILES, [
-    args[0] ?? '',
-    `${USER}:${USER}:${TEAM}`,
-    checkpointDir,
-    '0',
-    ...args.slice(1),
-  ]);
-  return stderr.toString();
-};
+const batch = { user: { uid: USER, gid: USER, groups: [TEAM] }, directory: checkpointDir, first: 0 };
+
+// These functions return the helper's error output.
+const errorsOf = (command: string, input: Buffer): string =>
+  spawnSync(USER_FILES, [command], { input }).stderr.toString();
+const backUp = (...paths: string[]): string => errorsOf('backup', commandInput('backup', { batch, paths }));
+const recreate = (...files: RecreatedFile[]): string =>
+  errorsOf('recreate', commandInput('recreate', { batch, files }));
 
 beforeAll(() => {
   spawnSync('chmod', ['755', scratch.path]);
@@ -53,12 +52,12 @@ beforeAll(() => {
 afterAll(() => scratch.remove());
 
 test('recreates missing files with their contents, and leaves existing files unchanged', () => {
-  expect(runUserFiles('backup', renamed, removed, modified)).toBe('');
+  expect(backUp(renamed, removed, modified)).toBe('');
   renameSync(renamed, join(userDir, 'another'));
   unlinkSync(removed);
   writeFileSync(modified, 'changed');
   expect(
-    runUserFiles('recreate', ...[renamed, removed, modified].map((path) => `${0o100640}:5:${path}`)),
+    recreate(...[renamed, removed, modified].map((path) => ({ path, mode: 0o100640, sizeBytes: 5 }))),
   ).toBe('');
   for (const path of [renamed, removed]) {
     expect(readFileSync(path, 'utf8')).toBe(`of ${path}`);
@@ -81,10 +80,10 @@ os.setxattr('.', 'system.posix_acl_default', acl(${INHERITED}))
 os.chown('.', ${USER}, ${USER}); os.chmod('.', 0o755)`;
   execFileSync(PYTHON, ['-c', setUp], { cwd });
   const paths = readdirSync(cwd).map((name) => join(cwd, name));
-  const wanted = paths.map((path) => `${statSync(path).mode}:1:${path}`);
-  expect(runUserFiles('backup', ...paths)).toBe('');
+  const wanted = paths.map((path) => ({ path, mode: statSync(path).mode, sizeBytes: 1 }));
+  expect(backUp(...paths)).toBe('');
   for (const path of paths) unlinkSync(path);
-  expect(runUserFiles('recreate', ...wanted)).toBe('');
+  expect(recreate(...wanted)).toBe('');
   const readAs = (uid: number, gid = uid): string =>
     execFileSync('sh', ['-c', 'cat * 2>/dev/null; true'], { cwd, uid, gid, encoding: 'utf8' });
   expect([readAs(NAMED), readAs(INHERITED), readAs(5555, USER), readAs(5555, TEAM)]).toEqual([
@@ -96,11 +95,23 @@ os.chown('.', ${USER}, ${USER}); os.chmod('.', 0o755)`;
 });
 
 test("fails if a file disappears before the copy, and never uses root's privileges", () => {
-  expect(runUserFiles('backup', join(userDir, 'gone'))).toMatch(/gone disappeared before it could be copied/);
+  expect(backUp(join(userDir, 'gone'))).toMatch(/gone disappeared before it could be copied/);
   const rootFile = join(scratch.path, 'roots');
   writeFileSync(rootFile, 'secret', { mode: 0o600 });
-  expect(runUserFiles('backup', rootFile)).toBe('');
+  expect(backUp(rootFile)).toBe('');
   expect(readFileSync(join(checkpointDir, 'open-0'), 'utf8')).toBe('');
-  runUserFiles('recreate', `${0o100644}:0:${join(scratch.path, 'new')}`);
+  recreate({ path: join(scratch.path, 'new'), mode: 0o100644, sizeBytes: 0 });
   expect(() => statSync(join(scratch.path, 'new'))).toThrow('ENOENT');
+});
+
+test.each([
+  ['invalid user credentials', { user: { uid: 2 ** 32 - 1, gid: USER } }, 1],
+  ['invalid user credentials', { user: { uid: USER, gid: 2 ** 32 - 1 } }, 1],
+  ['invalid user credentials', { user: { uid: USER, gid: USER, groups: Array<number>(1025).fill(TEAM) } }, 1],
+  ['invalid backup number', { first: 2 ** 31 }, 1],
+  ['more than 64 files', {}, 65],
+  ['the list in the request is empty', {}, 0],
+])('rejects a request that is out of range: %s', (message, change, count) => {
+  const request = { batch: { ...batch, ...change }, paths: Array<string>(count).fill(modified) };
+  expect(errorsOf('backup', commandInput('backup', request))).toContain(message);
 });

@@ -17,8 +17,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { identifyProcesses, NO_PROCESS } from '../../agent/platform/linux/proc/process-ref';
+import { decodeReplies } from '../../agent/platform/native/helper-calls';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { eventually } from '../helpers/eventually';
+import { rootProcess, USER_FILES } from '../helpers/user-files';
 
 const OTHER_USER = { uid: 4711, gid: 4711, groups: [4712] };
 const files = new UserFiles(join(__dirname, '../../native/build'));
@@ -31,9 +33,33 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 afterAll(() => files.close());
 
-test('rejects an argument with a NUL, with which another node could inject a request', async () => {
-  const injected = '0.11=1\0\0boot-id\0';
-  await expect(files.run(['options', `${process.pid}:0`, injected])).rejects.toThrow('contains a NUL byte');
+test('rejects a string with a NUL, with which another node could inject a request', async () => {
+  const sandboxHolder = rootProcess(process.pid);
+  const descriptor = { process: sandboxHolder, fd: 0 };
+  const sockets = [
+    { descriptor, kind: 'OPEN_CONNECTION', local: '0.0.0.0:1\0\0boot-id\0', remote: '' } as const,
+  ];
+  await expect(files.run('connect', { sandboxHolder, sockets })).rejects.toThrow('contains a NUL byte');
+});
+
+test('returns the replies of a confined command', async () => {
+  // The namespace, and thus the set, ends with the helper. The first set of a namespace has the ID 0.
+  const useSemaphore = 'semop(semget(0, 1, 0600), pack("s3", 0, 1, 0)); exec @ARGV';
+  const script = `#!/bin/sh\necho $$ >${directory}/pid\nexec unshare --ipc perl -e '${useSemaphore}' ${USER_FILES} "$@"\n`;
+  writeFileSync(join(directory, 'krg-user-files'), script, { mode: 0o755 });
+  const isolated = new UserFiles(directory);
+  const findUsers = async (...outerPids: number[]): Promise<unknown> =>
+    decodeReplies('SemaphoreUser', await isolated.run('semaphore-user', { outerPids, setIds: [7, 0] }));
+  try {
+    expect(await findUsers(process.pid)).toEqual([]);
+    const outerPid = Number(readFileSync(join(directory, 'pid'), 'utf8'));
+    expect(await findUsers(process.pid, outerPid)).toEqual([{ outerPid }]);
+    expect(decodeReplies('IpcObject', await files.run('ipc-objects', { outerPid }))).toEqual([
+      { description: 'a System V semaphore' },
+    ]);
+  } finally {
+    isolated.close();
+  }
 });
 
 // /proc/PID/mem keeps its inode when the process executes a setuid program. A chroot has such files under any path.

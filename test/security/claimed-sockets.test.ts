@@ -7,7 +7,8 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { encodeControl } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { clusterPort } from '../helpers/cluster-port';
-import { Program, runUserFiles, socketArg, startConnected, TREE_PID, UID } from '../helpers/netproxy';
+import { Program, socketOf, startConnected, TREE_PID, UID } from '../helpers/netproxy';
+import { runUserFiles } from '../helpers/user-files';
 import { encodeUint64, loopbackEndpoints, MESSAGE, RawNetwork } from '../helpers/raw-network';
 import { SandboxEndpoint } from '../helpers/sandbox';
 
@@ -49,8 +50,8 @@ test('does not replace the socket of a flow that has reused the ID of a claim', 
     () => server.close(),
   );
   await once(server, 'listening');
-  const socket = socketArg(program, await program.evaluate('it.fileno()'));
-  await runUserFiles('hand-over-local', sockets, String(TREE_PID), socket);
+  const socket = socketOf(program, await program.evaluate('it.fileno()'));
+  await runUserFiles('hand-over-local', { to: sockets, treePid: TREE_PID, sockets: [socket] });
   const claim = loopbackEndpoints(peerSocket.localPort ?? 0);
   claim.writeUInt16BE(peerSocket.remotePort ?? 0, 2);
   await request(MESSAGE.connect, FLOW, claim, MESSAGE.opened);
@@ -77,12 +78,11 @@ test('ignores a canceled departure of a port whose listener is arriving', async 
   cleanups.push(() => program.end());
   await program.evaluate("it = socket.create_server(('127.0.0.1', 0))");
   const port = Number(await program.evaluate('it.getsockname()[1]'));
-  await runUserFiles(
-    'hand-over-local',
-    sockets,
-    String(TREE_PID),
-    socketArg(program, await program.evaluate('it.fileno()')),
-  );
+  await runUserFiles('hand-over-local', {
+    to: sockets,
+    treePid: TREE_PID,
+    sockets: [socketOf(program, await program.evaluate('it.fileno()'))],
+  });
   const [noDeparture, address, tcp] = [
     Buffer.alloc(16),
     loopbackEndpoints(port).subarray(20),

@@ -5,10 +5,12 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readStat } from '../../agent/platform/linux/proc/proc';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
+import { encodeRequest } from '../../agent/platform/native/helper-calls';
+import type { CommandName, RequestOf } from '../../agent/platform/native/user-file-commands';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { scratchDirectory } from '../helpers/scratch';
+import { commandInput, rootProcess } from '../helpers/user-files';
 
 const scratch = scratchDirectory();
 const directory = scratch.path;
@@ -20,8 +22,11 @@ udp, tcp, proxy = socket.socket(type=socket.SOCK_DGRAM), socket.socket(), socket
 os.setegid(${CONTROL_GID}); proxy.bind('\\0${PROXY}'); proxy.listen(); os.setegid(0); print(flush=True)
 while True: proxy.accept()[0].close()`;
 const holder = spawn('python3', ['-c', HOLDER]);
-const identity = `@${readStat(holder.pid ?? 0)?.startTicks}/0`;
-const [udp, tcp] = [`${holder.pid}:3${identity}`, `${holder.pid}:4:r${identity}`];
+const sandboxHolder = rootProcess(holder.pid);
+const [udp, tcp] = [
+  { process: sandboxHolder, fd: 3 },
+  { process: sandboxHolder, fd: 4 },
+];
 
 beforeAll(async () => {
   writeFileSync(file, 'contents');
@@ -34,13 +39,13 @@ afterAll(() => {
 });
 
 /** Runs a helper, and returns its system calls from the last change of its capabilities on. */
-function confinedCalls(program: string, args: readonly string[]): string {
+function confinedCalls(program: string, args: readonly string[], input?: Buffer): string {
   const isPrefetch = args[0] === 'prefetch';
   spawnSync(
     'strace',
     [...(isPrefetch ? ['-f'] : []), '-s99', '-o', trace, join(NATIVE_DIRECTORY, program), ...args],
     {
-      input: isPrefetch ? `0 1 ${file}\0` : '\x01\0\0\0?', // the latter is a request for CRIU
+      input: input ?? '\x01\0\0\0?', // the latter is a request for CRIU
       stdio: ['pipe', 'pipe', 'pipe', 'pipe'],
       env: { ...process.env, ASAN_OPTIONS: 'detect_leaks=0' }, // the leak check uses ptrace itself
     },
@@ -60,23 +65,56 @@ function expectConfined(calls: string, capabilities: string, work: string): void
 }
 
 const [FILES, REPAIR] = ['DAC_OVERRIDE|FOWNER', 'NET_BIND_SERVICE|NET_ADMIN'];
+const user = { uid: 0, gid: 0 };
+const batch = { user, directory, first: 0 };
+const prefetchInput = Buffer.concat([
+  encodeRequest('PrefetchTarget', { sandboxHolder, uid: 65_534, gid: 65_534 }),
+  encodeRequest('PrefetchRanges', { ranges: [{ path: file, offset: 0, bytes: 1 }] }),
+]);
+const call = <Name extends CommandName>(name: Name, request: RequestOf<Name>): [string, Buffer] => [
+  name,
+  commandInput(name, request),
+];
 
 test.each([
-  ['options', [udp, '1.29=1'], '0', 'SO_TIMESTAMP'],
-  ['disconnect', [udp], '0', 'AF_UNSPEC'],
-  ['append', [udp], '0', 'O_APPEND'],
-  ['connect', [`${holder.pid}${identity}`, tcp, '', ''], REPAIR, 'TCP_REPAIR'],
-  ['hand-over-local', [PROXY, '1', udp], 'SYS_PTRACE', 'sendmsg('],
-  ['forward', [PROXY, PROXY, '1'], 'SYS_PTRACE', 'sendmsg('],
-  ['locks', ['', PROXY, '1:1'], 'SYS_PTRACE', 'sendmsg('],
-  ['prefetch', [`${holder.pid}${identity}`, '65534', '65534'], '0', file],
-  ['truncate', ['0:0:', `0:4:${file}`], FILES, 'ftruncate('],
-  ['backup', ['0:0:', directory, '0', file], FILES, 'sendfile('],
-  ['flush', ['0:0:', file], FILES, 'fdatasync('],
-  ['verify', ['0:0:', directory, '0', `1:${file}`], FILES, file],
-  ['recreate', ['0:0:', directory, '0', `384:0:${file}-again`], FILES, 'sendfile('],
-])('krg-user-files %s is confined before it does its work', (command, args, capabilities, work) => {
-  expectConfined(confinedCalls('krg-user-files', [command, ...args]), capabilities, work);
+  [
+    ...call('options', { sockets: [{ descriptor: udp, options: [{ level: 1, name: 29, value: 1 }] }] }),
+    '0',
+    'SO_TIMESTAMP',
+  ],
+  [...call('disconnect', { descriptors: [udp] }), '0', 'AF_UNSPEC'],
+  ['append', encodeRequest('ExpectedDescriptor', udp), '0', 'O_APPEND'],
+  [
+    ...call('connect', {
+      sandboxHolder,
+      sockets: [{ descriptor: tcp, kind: 'LOST_CONNECTION', local: '', remote: '' }],
+    }),
+    REPAIR,
+    'TCP_REPAIR',
+  ],
+  [
+    ...call('hand-over-local', { to: PROXY, treePid: 1, sockets: [{ descriptor: udp }] }),
+    'SYS_PTRACE',
+    'sendmsg(',
+  ],
+  [...call('forward', { from: PROXY, to: PROXY, treePid: 1 }), 'SYS_PTRACE', 'sendmsg('],
+  [
+    ...call('locks', { from: PROXY, servedLocks: [{ pid: 1, ownerId: 1 }], isRestricted: false }),
+    'SYS_PTRACE',
+    'sendmsg(',
+  ],
+  ['prefetch', prefetchInput, '0', `"${file}", {flags=`],
+  [...call('truncate', { user, path: file, inode: 0, sizeBytes: 4 }), FILES, 'ftruncate('],
+  [...call('backup', { batch, paths: [file] }), FILES, 'sendfile('],
+  [...call('flush', { user, paths: [file] }), FILES, 'fdatasync('],
+  [...call('verify', { batch, files: [{ path: file, sizeBytes: 1 }] }), FILES, file],
+  [
+    ...call('recreate', { batch, files: [{ path: `${file}-again`, mode: 0o600, sizeBytes: 0 }] }),
+    FILES,
+    'sendfile(',
+  ],
+])('krg-user-files %s is confined before it does its work', (command, input, capabilities, work) => {
+  expectConfined(confinedCalls('krg-user-files', [command], input), capabilities, work);
 });
 
 test.each([

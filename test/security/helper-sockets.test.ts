@@ -8,6 +8,7 @@ import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { scratchDirectory } from '../helpers/migration';
+import { commandInput, USER_FILES } from '../helpers/user-files';
 
 const scratch = scratchDirectory();
 const sockets = new NativeSockets(NATIVE_DIRECTORY, scratch.path);
@@ -54,6 +55,7 @@ test('neither the agent nor a helper mistakes UID 0 without capabilities for a h
   const address = sockets.address('shim', 'squatted');
   await once(startService(address, 's.bind(address); s.listen(); print(); sys.stdin.read()').stdout, 'data');
   await expect(sockets.open('shim', 'squatted', { tries: 1 })).rejects.toThrow('is not listening');
-  const handOver = spawnSync(join(NATIVE_DIRECTORY, 'krg-user-files'), ['forward', address, address, '1']);
+  const input = commandInput('forward', { from: address, to: address, treePid: 1 });
+  const handOver = spawnSync(USER_FILES, ['forward'], { input });
   expect(String(handOver.stderr)).toContain('cannot connect to the network proxy: Connection refused');
 });

@@ -6,9 +6,10 @@ import { join } from 'node:path';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { encodeControl } from '../../agent/platform/native/control';
 import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+import { encodeRequest } from '../../agent/platform/native/helper-calls';
 import { ATTACKER } from '../helpers/attacker';
 import { NATIVE_DIRECTORY } from '../helpers/lone-shim';
-import { holderOf } from '../helpers/netproxy';
+import { commandInput, rootProcess } from '../helpers/user-files';
 
 // keyctl(KEYCTL_GET_KEYRING_ID, KEY_SPEC_SESSION_KEYRING)
 const PRINT_KEYRING = 'print STDERR "keyring ", syscall(250, 0, -3, 0), "\\n";';
@@ -31,8 +32,16 @@ describe("krg-user-files leaves the agent's session keyring before it becomes a 
   const paths = encodeControl('PathsQuery', { user, root: '/', paths: ['/'] });
 
   test.each([
-    ['to prefetch files', ['prefetch', holderOf(process), `${ATTACKER}`, `${ATTACKER}`], ''],
-    ['to truncate a file', ['truncate', `${ATTACKER}:${ATTACKER}:`, '1:0:/nonexistent'], ''],
+    [
+      'to prefetch files',
+      ['prefetch'],
+      encodeRequest('PrefetchTarget', { sandboxHolder: rootProcess(process.pid), ...user }),
+    ],
+    [
+      'to truncate a file',
+      ['truncate'],
+      commandInput('truncate', { user, path: '/nonexistent', inode: 1, sizeBytes: 0 }),
+    ],
     ['to look up a path', ['serve'], encodeFrame(FRAME.queryPaths, paths)],
   ])('%s', (_name, args, input) => {
     const { stderr } = spawnSync(

@@ -6,12 +6,13 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { findHolder, holderArgument } from '../../agent/migration/sandbox/holder';
+import { findHolder, holderArgument, holderRef } from '../../agent/migration/sandbox/holder';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { attempt, readProcLink, readStat, readStatus } from '../../agent/platform/linux/proc/proc';
 import { decodeControl, encodeControl, type ShimPlan } from '../../agent/platform/native/control';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { encodeRequest } from '../../agent/platform/native/helper-calls';
 import { ATTACKER } from '../helpers/attacker';
 import { BYSTANDER_PID, LoneShim, NATIVE_DIRECTORY } from '../helpers/lone-shim';
 import { eventually, scratchDirectory } from '../helpers/migration';
@@ -58,8 +59,8 @@ afterAll(() => {
   scratch.remove();
 });
 
-const errorOf = (program: string, args: readonly string[]): string =>
-  spawnSync(join(NATIVE_DIRECTORY, program), args).stderr.toString();
+const errorOf = (program: string, args: readonly string[], input?: Buffer): string =>
+  spawnSync(join(NATIVE_DIRECTORY, program), args, { input }).stderr.toString();
 
 // Returns the error output of a dump's "CRIU", which prints its time namespace. The input stays open, because
 // the end of the input kills CRIU.
@@ -113,9 +114,8 @@ describe.each([
   });
 
   test('no file is prefetched', () => {
-    expect(errorOf('krg-user-files', ['prefetch', holderArgument(impostor()), '0', '0'])).toContain(
-      NOT_FOUND,
-    );
+    const input = encodeRequest('PrefetchTarget', { sandboxHolder: holderRef(impostor()), uid: 0, gid: 0 });
+    expect(errorOf('krg-user-files', ['prefetch'], input)).toContain(NOT_FOUND);
   });
 
   test('no network proxy starts', async () => {

@@ -7,7 +7,7 @@ import { READ_WRITE_DIRECTORY, type StoredCheckpoint } from '../store';
 import { appendedFiles, writtenFiles } from '../../platform/criu/images';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { findWrittenByOthers } from '../../migration/home/appended-files';
-import { formatUserArg, listWritablePaths, splitIntoBatches } from '../../migration/common/open-file-backups';
+import { listWritablePaths, splitIntoBatches } from '../../migration/common/open-file-backups';
 import type { AgentContext } from '../../context';
 import { ANY_CHANGE_MS, type OtherJobsFiles } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
@@ -31,10 +31,9 @@ export async function prepareFileRollback(
   const { copied, shared } = await readFileSnapshot(directory);
   if (copied.length === 0) return [];
   const copies = join(directory, READ_WRITE_DIRECTORY);
-  const recreateArgs = copied.map(({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`);
   // CRIU will report any file that is still missing
   await agent.files
-    .run(['recreate', formatUserArg(user), copies, '0', ...recreateArgs])
+    .run('recreate', { batch: { user, directory: copies, first: 0 }, files: copied })
     .catch(() => undefined);
   const paths = new Set(copied.map(({ path }) => path));
   const currentlyShared = await findWrittenByOthers(agent, manifest.members, paths);
@@ -63,10 +62,10 @@ export async function findLostOutput(
   const appended = appendedFiles(directory);
   for (const { path, sizeBytes: offset } of writtenFiles(directory))
     if (sizes.has(path) && !appended.has(path)) sizes.set(path, Math.min(sizes.get(path) ?? 0, offset));
-  const expected = listWritablePaths(directory).map((path) => `${sizes.get(path) ?? 0}:${path}`);
+  const expected = listWritablePaths(directory).map((path) => ({ path, sizeBytes: sizes.get(path) ?? 0 }));
   try {
     for (const { first, batch } of splitIntoBatches(expected))
-      await files.runAlone(['verify', formatUserArg(user), directory, String(first), ...batch]);
+      await files.runAlone('verify', { batch: { user, directory, first }, files: batch });
     return undefined;
   } catch (error) {
     return (error as Error).message;

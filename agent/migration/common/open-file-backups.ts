@@ -59,7 +59,7 @@ export async function backUpPaths(
   let totalBytes = 0;
   try {
     for (const { first, batch } of splitIntoBatches(paths)) {
-      await files.run(['backup', formatUserArg(user), directory, String(first), ...batch]);
+      await files.run('backup', { batch: { user: idsOf(user), directory, first }, paths: batch });
       const backups = batch.flatMap((_, at) => listFilesUpTo(join(directory, `open-${first + at}`), 1) ?? []);
       for (const { size } of backups) totalBytes += size;
       if (totalBytes >= MAX_TOTAL_BYTES) break;
@@ -120,12 +120,10 @@ export async function recreateOpenFiles(
   directory: string,
   user: FileUser | 'root',
 ): Promise<void> {
-  const wanted = listWritableFiles(directory).map(
-    ({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`,
-  );
+  const wanted = listWritableFiles(directory);
   try {
     for (const { first, batch } of splitIntoBatches(wanted))
-      await files.run(['recreate', formatUserArg(user), directory, String(first), ...batch]);
+      await files.run('recreate', { batch: { user: idsOf(user), directory, first }, files: batch });
   } catch {
     // After a timeout, the other batches would each wait for the same file system.
   }
@@ -148,13 +146,4 @@ function listWritableFiles(directory: string): ReturnType<typeof writtenFiles> {
 /** Returns whether `path` is absolute and outside /dev, /proc, /sys and /run, which a reboot clears. */
 export function isOnDisk(path: string): boolean {
   return path.startsWith('/') && !NOT_ON_DISK.test(path);
-}
-
-/**
- * Formats the credentials that the helper krg-user-files assumes, as `UID:GID:GROUP,...`. A null user means
- * root.
- */
-export function formatUserArg(user: FileUser | 'root'): string {
-  const { uid, gid, groups } = idsOf(user);
-  return `${uid}:${gid}:${groups.join(',')}`;
 }

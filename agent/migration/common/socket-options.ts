@@ -5,7 +5,8 @@ import type { TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { NO_PROCESS, processRefs, type ProcessRef } from '../../platform/linux/proc/process-ref';
-import { formatDescriptorArg } from './socket-argument';
+import type { SocketOption } from '../../platform/native/control';
+import { expectedDescriptor } from './handed-sockets';
 
 type SocketOptions = TreeDescription__Output['socketOptions'];
 
@@ -41,9 +42,18 @@ export async function setSocketOptions(
   socketOptions: SocketOptions,
   holders: ReadonlyMap<number, ProcessRef>,
 ): Promise<void> {
-  const args = socketOptions.flatMap(({ pid, fd, options }) => [
-    formatDescriptorArg(holders.get(pid), fd),
-    options,
-  ]);
-  if (args.length > 0) await files.run(['options', ...args]);
+  const sockets = socketOptions.map(({ pid, fd, options }) => ({
+    descriptor: expectedDescriptor(holders.get(pid), fd),
+    options: parseOptions(options),
+  }));
+  if (sockets.length > 0) await files.run('options', { sockets });
+}
+
+// A tree's description lists the options as "LEVEL.NAME=VALUE,...". Ignores the text after a malformed option.
+function parseOptions(text: string): SocketOption[] {
+  return Array.from(text.matchAll(/(\d+)\.(\d+)=(-?\d+),?/gy), ([, level, name, value]) => ({
+    level: Number(level),
+    name: Number(name),
+    value: Number(value),
+  }));
 }

@@ -5,13 +5,13 @@ import type { FileIdentity__Output } from '../../../proto';
 import { appendedFiles } from '../../platform/criu/images';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { readFdAccess, readFdLinks } from '../../platform/linux/proc/proc';
-import type { FileUser } from '../../platform/linux/proc/credentials';
+import { idsOf, type FileUser } from '../../platform/linux/proc/credentials';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { compareFiles } from '../preflight/file-identity';
 import { liveThreadOf } from '../preflight/process-limits';
 import type { AgentContext } from '../../context';
 import { readStoredDescription } from '../common/tree-manifest';
-import { createWriteCheck, formatUserArg } from '../common/open-file-backups';
+import { createWriteCheck } from '../common/open-file-backups';
 import { userOf } from '../../../proto/owner';
 
 /** The same limit as in krg-restart. Also bounds the work for a remote node's images, which can list any number. */
@@ -42,7 +42,7 @@ export async function truncateAppendedFiles(
   if (lengths.length === 0) return [];
   agent.table.refreshChanged();
   const written = await findOpenForWriting(agent.table.all(), new Set(lengths.map(({ path }) => path)));
-  const userArg = formatUserArg(readImageUser(directory));
+  const user = idsOf(readImageUser(directory));
   const warnings = [...written].map(
     (path) =>
       `${path} may contain duplicate lines: it was not truncated because other processes also write to it`,
@@ -50,7 +50,7 @@ export async function truncateAppendedFiles(
   for (const { path, inode, sizeBytes } of lengths)
     if (!written.has(path))
       await agent.files
-        .run(['truncate', userArg, `${inode}:${sizeBytes}:${path}`])
+        .run('truncate', { user, path, inode, sizeBytes })
         .catch((error: unknown) => warnings.push(error instanceof Error ? error.message : String(error)));
   return warnings;
 }

@@ -7,6 +7,7 @@ import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import { readProcLink, readUptimeMs, TICK_MS, type ProcMap } from '../../platform/linux/proc/proc';
 import { readIpcUsers, readSemaphoreSets, type SemaphoreSet } from '../../platform/linux/proc/sysvipc';
+import { decodeReplies } from '../../platform/native/helper-calls';
 import type { UserFiles } from '../../platform/native/user-files';
 import { waitsForSemaphore } from './blocked-calls';
 import { liveThreadOf } from './process-limits';
@@ -41,7 +42,7 @@ export async function ipcReason(
   const nodeNamespace = readProcLink(reference, 'ns/ipc');
   const [namespace = nodeNamespace] = namespaces;
   if (namespaces.size > 1) return refusal('mixed-ipc-namespaces');
-  if (namespace === nodeNamespace && namespace !== readProcLink('self', 'ns/ipc'))
+  if (reference !== 'self' && namespace === nodeNamespace && namespace !== readProcLink('self', 'ns/ipc'))
     return sandboxIpcReason(files, reference);
   if (namespace === nodeNamespace) return nodeIpcReason(tree) ?? (await semaphoreReason(files, tree));
   return tree.user === 'root'
@@ -53,10 +54,10 @@ export async function ipcReason(
 // objects there.
 async function sandboxIpcReason(
   files: Pick<UserFiles, 'run'>,
-  member: number | 'self',
+  outerPid: number,
 ): Promise<Refusal | undefined> {
-  const object = (await files.run(['ipc-objects', String(member)])).trim();
-  return object === '' ? undefined : refusal('sandbox-has-ipc', { object });
+  const [object] = decodeReplies('IpcObject', await files.run('ipc-objects', { outerPid }));
+  return object && refusal('sandbox-has-ipc', { object: object.description });
 }
 
 function nodeIpcReason({ processes, maps }: TreeIpc): Refusal | undefined {
@@ -76,12 +77,14 @@ async function semaphoreReason(
   const sets = readSemaphoreSets();
   if (sets.length === 0) return undefined;
   const uid = user === 'root' ? 0 : user.uid;
-  const ids = sets
+  const setIds = sets
     .sort((a, b) => Number(b.creator === uid) - Number(a.creator === uid))
     .slice(0, MAX_SETS_CHECKED)
-    .map(({ id }) => id);
-  const pids = `,${processes.map(({ outerPid }) => outerPid).join(',')},`;
-  const isUsed = waitsForSemaphore(processes) || (await files.run(['semaphore-user', pids, ...ids])) !== '';
+    .map(({ id }) => Number(id));
+  const outerPids = processes.map(({ outerPid }) => outerPid);
+  const isUsed =
+    waitsForSemaphore(processes) ||
+    decodeReplies('SemaphoreUser', await files.run('semaphore-user', { outerPids, setIds })).length > 0;
   return isUsed
     ? refusal('uses-sysv-ipc', { object: 'a System V semaphore' })
     : await likelyUserReason(

@@ -4,21 +4,32 @@
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { readGuestStatText } from '../../platform/linux/proc/exec-locked-entries';
 import { parseStat, PF_EXITING, readStatus, type ProcStat } from '../../platform/linux/proc/proc';
-import { anyUserRef, hasPid, NO_PROCESS, refSuffix } from '../../platform/linux/proc/process-ref';
+import {
+  anyUserRef,
+  hasPid,
+  NO_PROCESS,
+  refSuffix,
+  type ProcessRef,
+} from '../../platform/linux/proc/process-ref';
 import type { ProcessTable } from '../../platform/linux/process-table';
 
 type Holder = Pick<SandboxRecord, 'holderPid' | 'holderStartTicks'>;
 
 /**
- * Returns the argument that names the sandbox for a helper, which verifies the holder.
+ * Returns the reference that names the sandbox for a helper, which verifies the holder.
  *
  * @param pid the holder's PID in the helper's namespace; the default suits a helper in the guest namespace
  */
-export function holderArgument(
+export function holderRef(
   { holderPid, holderStartTicks = NO_PROCESS.startTicks }: Holder,
   pid = holderPid,
-): string {
-  return `${pid}${refSuffix({ outerPid: pid, startTicks: holderStartTicks, uid: 0 })}`;
+): ProcessRef {
+  return { outerPid: pid, startTicks: holderStartTicks, uid: 0 };
+}
+
+/** Formats the result of `holderRef` as "PID@START_TICKS/0". */
+export function holderArgument(holder: Holder): string {
+  return `${holder.holderPid}${refSuffix(holderRef(holder))}`;
 }
 
 /**

@@ -6,7 +6,7 @@ import type { Peers } from '../../cluster/rpc/peers';
 import type { ProcessFd } from '../../platform/native/channel';
 import { refusal } from '../../../proto/errors';
 import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
-import { decodeControl, encodeControl } from '../../platform/native/control';
+import { decodeControl, encodeControl, type LockHandover } from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { NativeSockets } from '../../platform/native/native-sockets';
@@ -14,7 +14,7 @@ import type { UserFiles } from '../../platform/native/user-files';
 import type { FileServers, RunningServer } from './file-servers';
 import { sendArrivalOutcome } from './endpoint';
 import type { ProcMap } from '../../platform/linux/proc/proc';
-import { NO_PROCESS, refSuffix, type ProcessRef } from '../../platform/linux/proc/process-ref';
+import { NO_PROCESS, type ProcessRef } from '../../platform/linux/proc/process-ref';
 
 const LOCKS_TIMEOUT_MS = 4000; // below the deadline of the RPC FileLocks
 const MAX_ANNOUNCED_MAPPINGS = 256; // the server claims any further file at its first page fault
@@ -76,13 +76,14 @@ export class HomeLocks {
   ): Promise<void> {
     // Skip POSIX locks, which belong to a process and cannot be passed on. Two processes can hold the same
     // read lock, so the guest can acquire its own.
-    const wanted = descriptors
+    const localLocks = descriptors
       .filter(({ fd }) => fd.locks.some((kind) => kind !== 'POSIX'))
-      .map(({ pid, fd }) => {
-        const holder = holders.get(pid) ?? NO_PROCESS;
-        return `${pid}:${fd.fd}:${holder.outerPid}:${Number(fd.locks.includes('FLOCK'))}${refSuffix(holder)}`;
-      });
-    await this.handOver([...holders.keys()], undefined, wanted, mapped);
+      .map(({ pid, fd }) => ({
+        pid,
+        descriptor: { process: holders.get(pid) ?? NO_PROCESS, fd: fd.fd },
+        isFlock: fd.locks.includes('FLOCK'),
+      }));
+    await this.handOver([...holders.keys()], undefined, { localLocks, servedLocks: [] }, mapped);
   }
 
   /** Returns the mapped files of a tree that is leaving this node, until the migration is settled. */
@@ -104,20 +105,29 @@ export class HomeLocks {
   ): Promise<Refusal | undefined> {
     const from = await this.servers.serverOf(pid);
     if (from === undefined) return refusal('file-server-gone');
-    const wanted = locks.map((lock) => `${lock.pid}:${lock.ownerId}`);
     // A tainted tree has a server even at home, and must never get the real open files.
-    if (target === this.home.peers.self.id && this.servers.pendingServerOf(pid) === undefined)
-      await this.runLockTransfer('', this.addressOf(from.id), wanted);
+    if (target === this.home.peers.self.id && this.servers.pendingServerOf(pid) === undefined) {
+      await this.home.files.run('locks', {
+        from: this.addressOf(from.id),
+        servedLocks: locks,
+        isRestricted: false,
+      });
+      return undefined;
+    }
+    const servedLocks = [...new Map(locks.map((lock) => [`${lock.pid}:${lock.ownerId}`, lock])).values()];
     // List the tree's own PID first, because the first PID selects the server. The remote node supplies
     // `processes`, and could name another tree that is migrating at the same time.
-    else await this.handOver([pid, ...processes.filter((item) => item !== pid)], from, [...new Set(wanted)]);
+    await this.handOver([pid, ...processes.filter((item) => item !== pid)], from, {
+      localLocks: [],
+      servedLocks,
+    });
     return undefined;
   }
 
   private async handOver(
     processes: readonly number[],
     from: Server | undefined,
-    wanted: readonly string[],
+    locks: Required<Pick<LockHandover, 'localLocks' | 'servedLocks'>>,
     mapped: readonly MappedFile[] = [],
   ): Promise<void> {
     const [root = 0] = processes;
@@ -129,16 +139,16 @@ export class HomeLocks {
       FRAME.migrationBegin,
       encodeControl('MigrationBegin', { pids: processes, mappedInodes }),
     );
-    if (wanted.length === 0) return;
+    if (locks.localLocks.length + locks.servedLocks.length === 0) return;
     // The reply proves that the server has processed FRAME.migrationBegin. The server accepts locks only for
     // announced PIDs.
     await requestLocks(server.link);
-    const source = from === undefined ? '' : this.addressOf(from.id);
-    await this.runLockTransfer(this.addressOf(server.id), source, [...limitsFor(server, from), ...wanted]);
-  }
-
-  private async runLockTransfer(to: string, from: string, wanted: readonly string[]): Promise<void> {
-    await this.home.files.run(['locks', to, from, ...wanted]);
+    await this.home.files.run('locks', {
+      to: this.addressOf(server.id),
+      ...(from && { from: this.addressOf(from.id) }),
+      ...locks,
+      ...limitsFor(server, from),
+    });
   }
 
   /** Reports the migration's outcome to the server that received the tree's locks. */
@@ -177,14 +187,15 @@ export class HomeLocks {
   }
 }
 
-// Returns the arguments that limit which descriptors a restricted server gets. The descriptors of another
+// Returns the fields that limit which descriptors a restricted server gets. The descriptors of another
 // restricted server need no limit, because they were opened through the same tree's exports.
-function limitsFor({ exportedPaths }: Server, from: Server | undefined): string[] {
-  if (exportedPaths === undefined || from?.exportedPaths !== undefined) return [];
-  return [
-    '--writable',
-    ...exportedPaths.filter(({ access }) => access === 'WRITABLE').map(({ path }) => path),
-  ];
+function limitsFor(
+  { exportedPaths }: Server,
+  from: Server | undefined,
+): Pick<LockHandover, 'isRestricted' | 'writablePaths'> {
+  if (exportedPaths === undefined || from?.exportedPaths !== undefined) return { isRestricted: false };
+  const writablePaths = exportedPaths.filter(({ access }) => access === 'WRITABLE').map(({ path }) => path);
+  return { isRestricted: true, writablePaths };
 }
 
 // Returns the server's locks as an undecoded HeldLocks message.

@@ -2,6 +2,7 @@
 // on the home node, in the krg-netproxy process for the remote node and user. When the process migrates
 // again, the sockets pass to the krg-netproxy for the new node.
 import type { HomeRecord } from '../../platform/daemon/record-store';
+import type { HandedSocket } from '../../platform/native/control';
 import type { UserFiles } from '../../platform/native/user-files';
 import type { FileServers, RunningServer } from './file-servers';
 import { sendArrivalOutcome, type EndpointContext } from './endpoint';
@@ -19,10 +20,10 @@ export class HomeSockets {
   /**
    * Hands the sockets of a frozen tree on this node to the proxy for the tree's target. Rejects on failure.
    */
-  async takeFromLocal(pid: number, sockets: readonly string[]): Promise<void> {
+  async takeFromLocal(pid: number, sockets: readonly HandedSocket[]): Promise<void> {
     const next = this.servers.pendingServerOf(pid);
     if (next?.network === undefined) throw new Error(NOT_SERVED_MESSAGE);
-    await this.home.files.run(['hand-over-local', this.addressOf(next), String(pid), ...sockets]);
+    await this.home.files.run('hand-over-local', { to: this.addressOf(next), treePid: pid, sockets });
   }
 
   /**
@@ -33,7 +34,11 @@ export class HomeSockets {
     const current = await this.servers.serverOf(pid);
     const next = this.servers.pendingServerOf(pid);
     if (current?.network === undefined || next?.network === undefined) throw new Error(NOT_SERVED_MESSAGE);
-    await this.home.files.run(['forward', this.addressOf(current), this.addressOf(next), String(pid)]);
+    await this.home.files.run('forward', {
+      from: this.addressOf(current),
+      to: this.addressOf(next),
+      treePid: pid,
+    });
     return undefined;
   }
 

@@ -7,7 +7,8 @@ import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { startProgram } from '../../platform/linux/child-process';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
 import { idsOf } from '../../platform/linux/proc/credentials';
-import { holderArgument } from './holder';
+import { encodeRequest } from '../../platform/native/helper-calls';
+import { holderRef } from './holder';
 
 // Well within the caller's PREPARE_TIMEOUT_MS. The process still runs on the source in the meantime.
 const PREFETCH_TIMEOUT_MS = 1000;
@@ -29,17 +30,24 @@ export async function prefetchFiles(
 ): Promise<void> {
   if (ranges.length === 0) return;
   const { uid, gid } = idsOf(user);
-  const ids = [holderArgument(sandbox), uid, gid].map(String);
+  let requests: Buffer;
+  try {
+    requests = Buffer.concat([
+      encodeRequest('PrefetchTarget', { sandboxHolder: holderRef(sandbox), uid, gid }),
+      encodeRequest('PrefetchRanges', { ranges }),
+    ]);
+  } catch {
+    return; // another node has supplied an invalid range, and the migration does not depend on the prefetch
+  }
   const [program = '', ...rest] = [
     ...guestNamespace.commandPrefix,
     join(nativeDirectory, 'krg-user-files'),
     'prefetch',
-    ...ids,
   ];
   const started = await startProgram(program, rest, { streams: ['stdin'] }).catch(() => undefined);
   if (started === undefined) return;
   const timer = setTimeout(() => started.kill('SIGKILL'), PREFETCH_TIMEOUT_MS);
-  started.stdin.end(ranges.map(({ offset, bytes, path }) => `${offset} ${bytes} ${path}\0`).join(''));
+  started.stdin.end(requests);
   await started.ended;
   clearTimeout(timer);
 }

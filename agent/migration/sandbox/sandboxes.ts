@@ -13,7 +13,12 @@ import { RecordStore, type SandboxRecord } from '../../platform/daemon/record-st
 import type { GpuFiles } from '../../platform/linux/gpus';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
 import { updateFileWaits, type FileWaits } from '../../../scheduler/load/file-waits';
-import { decodeControl, encodeControl, type Transport } from '../../platform/native/control';
+import {
+  decodeControl,
+  encodeControl,
+  type HandedSocket,
+  type Transport,
+} from '../../platform/native/control';
 import { FRAME } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -417,10 +422,10 @@ export class Sandboxes {
   async detachSockets(
     { id }: Pick<SandboxRecord, 'id'>,
     pid: number,
-    sockets: readonly string[],
+    sockets: readonly HandedSocket[],
   ): Promise<void> {
     const address = this.context.nativeSockets.address('netproxy-leaving', id);
-    await this.context.files.run(['hand-over-remote', address, String(pid), ...sockets]);
+    await this.context.files.run('hand-over-remote', { to: address, treePid: pid, sockets });
   }
 
   /**
@@ -430,10 +435,10 @@ export class Sandboxes {
   async attachSockets(
     { id }: Pick<SandboxRecord, 'id'>,
     pid: number,
-    sockets: readonly string[],
+    sockets: readonly HandedSocket[],
   ): Promise<void> {
     const address = this.context.nativeSockets.address('netproxy-leaving', id);
-    await this.context.files.run(['hand-over-services', address, String(pid), ...sockets]);
+    await this.context.files.run('hand-over-services', { to: address, treePid: pid, sockets });
   }
 
   get count(): number {

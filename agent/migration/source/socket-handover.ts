@@ -8,7 +8,8 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { HomeSocket, TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
-import { formatDescriptorArg, formatSocketArg } from '../common/socket-argument';
+import type { HandedSocket } from '../../platform/native/control';
+import { expectedDescriptor, handedSocket } from '../common/handed-sockets';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { processRefs } from '../../platform/linux/proc/process-ref';
 import { guestRootedAt } from '../trees/nested-trees';
@@ -28,8 +29,8 @@ export async function disconnectSyslog(
   { processes, user, syslogSockets }: Pick<TreeFacts, 'processes' | 'user' | 'syslogSockets'>,
 ): Promise<void> {
   const holders = processRefs(processes, toOwner(user));
-  const args = syslogSockets.map(({ pid, fd }) => formatDescriptorArg(holders.get(pid), fd.fd));
-  if (args.length > 0) await files.run(['disconnect', ...args]);
+  const descriptors = syslogSockets.map(({ pid, fd }) => expectedDescriptor(holders.get(pid), fd.fd));
+  if (descriptors.length > 0) await files.run('disconnect', { descriptors });
 }
 
 /**
@@ -47,12 +48,12 @@ export async function handOverSockets(
   const sockets = facts.sockets.filter(({ state }) => state !== 'ping');
   if (sockets.length === 0) return;
   const holders = processRefs(processes, toOwner(user));
-  const argsFor = (isOwn: boolean): string[] =>
+  const select = (isOwn: boolean): HandedSocket[] =>
     sockets
       .filter((socket) => socket.isDirect === isOwn)
-      .map((socket) => formatSocketArg(holders.get(socket.pid), socket));
-  const directSockets = argsFor(true);
-  const proxiedSockets = argsFor(false);
+      .map((socket) => handedSocket(holders.get(socket.pid), socket));
+  const directSockets = select(true);
+  const proxiedSockets = select(false);
   const sandbox = guestRootedAt(agent, root)?.record.sandbox;
   const handOver = async (): Promise<void> => {
     if (directSockets.length > 0) await agent.homeSockets.takeFromLocal(root.pid, directSockets);

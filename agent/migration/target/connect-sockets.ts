@@ -5,16 +5,16 @@ import type { TreeDescription__Output } from '../../../proto';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
-import { formatDescriptorArg, formatSocketArg } from '../common/socket-argument';
-import { findNewHolder, holderArgument } from '../sandbox/holder';
+import type { RestoredSocket } from '../../platform/native/control';
+import { expectedDescriptor, handedSocket } from '../common/handed-sockets';
+import { findNewHolder, holderRef } from '../sandbox/holder';
 import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 
-// The suffix for each socket state in the arguments of krg-user-files.
-const STATE_SUFFIXES: Readonly<Record<string, string>> = {
-  closed: ':w',
-  ping: ':p',
-  lost: ':r',
-};
+const KINDS_BY_STATE = new Map<string, RestoredSocket['kind']>([
+  ['closed', 'WRITE_CLOSED_CONNECTION'],
+  ['ping', 'PING_SOCKET'],
+  ['lost', 'LOST_CONNECTION'],
+]);
 
 /**
  * Reconnects the tree's network sockets and its connections to Unix socket services.
@@ -33,18 +33,19 @@ export async function connectSockets(
     await agent.sandboxes.attachSockets(
       sandbox,
       tree?.pid ?? 0,
-      services.map((socket) => formatSocketArg(holders.get(socket.pid), socket)),
+      services.map((socket) => handedSocket(holders.get(socket.pid), socket)),
     );
-  const args = sockets
+  const restored = sockets
     .filter(
       ({ local, remote, state }) => (remote !== '' || state === 'ping') && !isServiceConnection({ local }),
     )
-    .flatMap(({ pid, fd, local, remote, state }) => [
-      formatDescriptorArg(holders.get(pid), fd, STATE_SUFFIXES[state]),
+    .map(({ pid, fd, local, remote, state }): RestoredSocket => ({
+      descriptor: expectedDescriptor(holders.get(pid), fd),
+      kind: KINDS_BY_STATE.get(state) ?? 'OPEN_CONNECTION',
       local,
       remote,
-    ]);
-  if (args.length === 0) return;
-  const holder = holderArgument(sandbox, findNewHolder(agent.table, sandbox) ?? 0);
-  await agent.files.run(['connect', holder, ...args]);
+    }));
+  if (restored.length === 0) return;
+  const sandboxHolder = holderRef(sandbox, findNewHolder(agent.table, sandbox) ?? 0);
+  await agent.files.run('connect', { sandboxHolder, sockets: restored });
 }

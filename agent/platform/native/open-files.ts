@@ -4,8 +4,10 @@
 import { join } from 'node:path';
 import { captureStderr, spawn } from '../linux/child-process';
 import type { ChannelPlan } from './channel';
+import { encodeFrame, FRAME } from './frames';
+import { encodeRequest } from './helper-calls';
 import type { UserFiles } from './user-files';
-import { refSuffix, type ProcessRef } from '../linux/proc/process-ref';
+import type { ProcessRef } from '../linux/proc/process-ref';
 
 /** A descriptor of a process. `outerPid` is the PID in the agent's namespace. */
 export interface DescriptorRef {
@@ -93,17 +95,15 @@ function enableAppend(
   holder: ProcessRef,
   fd: number,
 ): Promise<(shouldClearFlag: boolean) => Promise<void>> {
-  const child = spawn(
-    join(nativeDirectory, 'krg-user-files'),
-    ['append', `${holder.outerPid}:${fd}${refSuffix(holder)}`],
-    { stdio: 'pipe' },
-  );
+  const request = encodeRequest('ExpectedDescriptor', { process: holder, fd });
+  const child = spawn(join(nativeDirectory, 'krg-user-files'), ['append'], { stdio: 'pipe' });
+  child.stdin.on('error', () => undefined).write(request); // the `exit` event reports a failure
   return new Promise((resolve, reject) => {
     const readStderr = captureStderr(child);
     const ended = new Promise<void>((done) => child.once('exit', () => done()));
     child.stdout.once('data', () =>
       resolve((shouldClearFlag) => {
-        child.stdin.end(shouldClearFlag ? '\n' : '');
+        child.stdin.end(shouldClearFlag ? encodeFrame(FRAME.helperRequest) : '');
         return ended;
       }),
     );

@@ -25,12 +25,13 @@ import { encodeFrame, FRAME, FrameReader, type Frame } from './frames';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 import { ProcMemoryReader, type MemoryFile } from './proc-memory-reader';
 import { SecurityLabels } from './security-labels';
+import { encodeCommand, type CommandName, type RequestOf } from './user-file-commands';
 import { attempt, readFileCredentials, readStat, type ProcFd } from '../linux/proc/proc';
 import { readThreadTimes } from '../linux/proc/threads';
 import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
 import { chargedUidOf } from '../linux/subordinate-ids';
-import { refSuffix, type ProcessRef } from '../linux/proc/process-ref';
+import type { ProcessRef } from '../linux/proc/process-ref';
 import { readProcFile, unlessOutOfDescriptors } from '../linux/proc/read-text';
 
 // How long a query may stay blocked. Most queries take less than a millisecond, and the command-line tools wait only 3 s for the
@@ -296,8 +297,8 @@ export class UserFiles {
   }
 
   /**
-   * Returns the socket options that CRIU does not preserve, in the format that the `options` command of
-   * krg-user-files accepts. An entry is empty if the socket has no such options.
+   * Returns the socket options that CRIU does not preserve, as "LEVEL.NAME=VALUE,..." for a tree's
+   * description (proto/peer.proto). An entry is empty if the socket has no such options.
    */
   async socketOptions(descriptors: readonly ProcessDescriptor[]): Promise<readonly string[]> {
     if (descriptors.length === 0) return [];
@@ -325,11 +326,15 @@ export class UserFiles {
   }
 
   /**
-   * Runs a command of krg-user-files (native/user-files/main.c). Resolves with the command's warnings, or
-   * rejects with its error message.
+   * Runs a command of krg-user-files. Resolves with the command's replies, for `decodeReplies`, or rejects with
+   * the command's error message.
    */
-  async run(args: readonly string[], timeoutMs = RUN_TIMEOUT_MS): Promise<string> {
-    const request = encodeControl('CommandLine', { args: ['krg-user-files', ...args] });
+  async run<Name extends CommandName>(
+    name: Name,
+    message: RequestOf<Name>,
+    timeoutMs = RUN_TIMEOUT_MS,
+  ): Promise<Buffer> {
+    const request = encodeControl('CommandCall', { name, request: encodeCommand(name, message) });
     const [result] = await this.query(FRAME.queryRun, request, 'CommandResult', NO_UID, timeoutMs).catch(
       (error: unknown) => {
         throw error instanceof HelperTimeout
@@ -337,18 +342,18 @@ export class UserFiles {
           : error;
       },
     );
+    if (result?.hasSucceeded === true) return result.replies;
     const messages = (result?.output ?? '')
       .trim()
       .replaceAll(/^krg-user-files: /gm, '')
       .replaceAll('\n', '; ');
-    if (result?.hasSucceeded !== true) throw new Error(messages || 'krg-user-files was killed');
-    return messages;
+    throw new Error(messages || 'krg-user-files was killed');
   }
 
   /** Like `run`, for a command that waits for a disk. Uses a separate helper, so that no query has to wait. */
-  async runAlone(args: readonly string[]): Promise<string> {
+  async runAlone<Name extends CommandName>(name: Name, message: RequestOf<Name>): Promise<Buffer> {
     const pool = new UserFiles(this.nativeDirectory);
-    return pool.run(args, DISK_TIMEOUT_MS).finally(() => pool.close());
+    return pool.run(name, message, DISK_TIMEOUT_MS).finally(() => pool.close());
   }
 
   /**
@@ -357,8 +362,7 @@ export class UserFiles {
    * hold in shared memory. Errors are ignored.
    */
   async clearRobustLists(processes: readonly ProcessRef[]): Promise<void> {
-    const args = processes.map((process) => `${process.outerPid}${refSuffix(process)}`);
-    if (args.length > 0) await this.run(['clear-robust-lists', ...args]).catch(() => undefined);
+    if (processes.length > 0) await this.run('clear-robust-lists', { processes }).catch(() => undefined);
   }
 
   /**
