@@ -20,7 +20,6 @@ import {
   type RestartReply,
   type RestartRequest__Output,
   type Result,
-  type Owner,
   type ListRequest__Output,
   type NodeList,
   type ProcessList,
@@ -45,6 +44,8 @@ import {
 import { checkPathOwners } from '../migration/common/path-owners';
 import { checkCallerMayRestart, withCallerLogin } from './restart-permissions';
 import type { RunClient } from '../scheduling/remote-exec/run-client';
+import type { PidMax } from '../platform/native/control';
+import { restartArguments, type RestartCommand } from '../platform/native/restart-arguments';
 import type { Caller } from '../platform/native/peer-credentials';
 import type { NodeProcess } from '../platform/linux/process-table';
 import { spawn } from '../platform/linux/child-process';
@@ -54,12 +55,11 @@ import { restoreRequest } from '../platform/criu/criu';
 import {
   prepareInheritedFiles,
   inheritFdEntries,
-  rootOpenArguments,
+  describeRootOpened,
   type InheritedFile,
 } from '../platform/criu/image-root-opened';
 import { ptraceRefusalReason } from '../platform/criu/kernel-settings';
-import { formatScheduling } from '../platform/criu/thread-scheduling';
-import { NO_CONFIG_ARGUMENT, ownerPlanLines } from '../platform/criu/unprivileged-images';
+import { NO_CONFIG_ARGUMENT, ownerSettings } from '../platform/criu/unprivileged-images';
 import { KeyedMutex } from '../platform/daemon/keyed-mutex';
 import { allowsFailover } from '../platform/daemon/record-store';
 import { restartOffsets } from '../platform/linux/proc/clocks';
@@ -79,8 +79,7 @@ const DOWN_STATES = new Set(['dead', 'unreachable', 'left']);
 export interface PreparedRestart {
   /** The copy of the images for this restart, which krg-restart removes. */
   readonly images: string;
-  /** The arguments of krg-restart. */
-  readonly args: readonly string[];
+  readonly plan: RestartCommand;
 }
 
 /** Lists the processes and nodes of the whole cluster. */
@@ -169,9 +168,9 @@ export class Restarts {
     const { pid, version } = found.value.manifest;
     if (uid !== 0) return { arguments: ['ask', String(pid), String(version)] };
     const prepared = await this.prepare(found.value);
-    return prepared.ok
-      ? { arguments: [...prepared.value.args] }
-      : { refusal: toRefusalMessage(prepared.error) };
+    if (!prepared.ok) return { refusal: toRefusalMessage(prepared.error) };
+    const { images, plan } = prepared.value;
+    return { arguments: await removeCopyOnError(images, () => restartArguments(plan)) };
   }
 
   /**
@@ -201,10 +200,11 @@ export class Restarts {
       if (!hasPid(anyUserRef(process))) return refusal('caller-not-on-node');
       const prepared = await this.prepare({ ...found.value, manifest: manifest.value }, recordParent);
       if (!prepared.ok) return prepared.error;
-      const { images, args } = prepared.value;
-      await this.spawnRestart(client, [`from=${callerCgroup ?? ''}`, ...args]).finally(() =>
-        removeCopy(images),
-      );
+      const { images, plan } = prepared.value;
+      await this.spawnRestart(client, {
+        ...plan,
+        caller: { fd: CALLER_FD, cgroup: callerCgroup ?? '' },
+      }).finally(() => removeCopy(images));
       return undefined;
     } finally {
       this.restartingUids.delete(uid);
@@ -213,10 +213,11 @@ export class Restarts {
 
   // Resolves when krg-restart has removed the images or has been killed.
   // Rejects if krg-restart cannot be started.
-  private async spawnRestart(client: RunClient, args: readonly string[]): Promise<void> {
+  private async spawnRestart(client: RunClient, plan: RestartCommand): Promise<void> {
     const program = join(this.agent.nativeDirectory, 'krg-restart');
+    const args = restartArguments(plan);
     const caller = client.detachSocket();
-    const child = spawn(program, [`caller=${CALLER_FD}`, ...args], {
+    const child = spawn(program, args, {
       stdio: ['ignore', 'pipe', 'ignore', caller],
       detached: true,
     });
@@ -241,7 +242,7 @@ export class Restarts {
   }
 
   /**
-   * Checks a checkpoint, copies its images, and builds the arguments for krg-restart.
+   * Checks a checkpoint, copies its images, and builds the plan for krg-restart.
    *
    * @param recordParent the cgroup below which the program will run; undefined for root and for
    *   restarts after a reboot
@@ -269,15 +270,10 @@ export class Restarts {
     const copy = await copyImages(directory, userOf(manifest), verifySource);
     if (!copy.ok) return copy;
     const images = copy.value;
-    const args = await removeCopyOnError(images, () =>
-      this.buildRestartArguments(
-        manifest,
-        images,
-        prepareInheritedFiles(images, rootOpened.value),
-        recordParent,
-      ),
+    const plan = await removeCopyOnError(images, () =>
+      this.buildPlan(manifest, images, prepareInheritedFiles(images, rootOpened.value), recordParent),
     );
-    return ok({ images, args: mark === undefined ? args : [`mark=${mark}`, ...args] });
+    return ok({ images, plan: { ...plan, mark } });
   }
 
   private async checkNodeCanRestart({
@@ -343,13 +339,13 @@ export class Restarts {
     return refusal('restart-on-wrong-node', { pid, comm, node: home.name ?? '', state: home.state ?? '' });
   }
 
-  private buildRestartArguments(
+  private buildPlan(
     manifest: Manifest,
     directory: string,
     passedFiles: readonly InheritedFile[],
     recordParent?: string,
-  ): string[] {
-    const { pid, capabilities, channels, lost = [] } = manifest;
+  ): RestartCommand {
+    const { pid, capabilities, channels, clocks, hardLimits, ledTerminal, lost, scheduling } = manifest;
     const owner = ownerOf(manifest);
     const isUnprivileged = owner.kind === 'user';
     const { agent } = this;
@@ -362,40 +358,44 @@ export class Restarts {
       })),
       ...inheritFdEntries(passedFiles),
     ];
-    const cgroup =
-      capabilities === '' ? [] : [`cgroup=${agent.cgroups.createRecordCgroup(capabilities, recordParent)}`];
-    return [
-      `pid=${pid}`,
-      `images=${directory}`,
-      ...pidMaxArguments(directory, localRange(agent.config.node.id)),
-      ...cgroup,
-      `preload=${join(agent.nativeDirectory, 'krg-ctty.so')}`,
-      ...ownerArguments(owner, manifest),
-      ...openChannels.map(
-        ({ id, kind, direction, fd }) => `stream=${FIRST_DESCRIPTOR + id}:${kind}:${direction}:${fd}`,
-      ),
-      ...lost.map((socket) => `lost=${socket.pid}:${socket.fd}`),
-      ...rootOpenArguments(passedFiles),
-      `request=${restoreRequest({ directory: isUnprivileged ? '.' : directory, inherit, isLazy: false, isUnprivileged }).toString('hex')}`,
-      '--',
-      ...agent.failpoints.command('criu-restore', agent.config.criu.command),
-      ...(isUnprivileged ? [NO_CONFIG_ARGUMENT] : []),
-    ];
+    return {
+      pid,
+      cgroup: capabilities === '' ? undefined : agent.cgroups.createRecordCgroup(capabilities, recordParent),
+      pidMax: planPidMax(directory, localRange(agent.config.node.id)),
+      criu: {
+        images: directory,
+        preload: join(agent.nativeDirectory, 'krg-ctty.so'),
+        ...ownerSettings(owner, { clockOffsets: restartOffsets(clocks), hardLimits, capabilities }),
+      },
+      isLeader: isUnprivileged && ledTerminal,
+      scheduling,
+      streams: openChannels.map(({ id, kind, direction, fd }) => ({
+        fd: FIRST_DESCRIPTOR + id,
+        kind,
+        direction,
+        originalFd: fd,
+      })),
+      lostSockets: lost,
+      ...describeRootOpened(passedFiles),
+      criuRequest: restoreRequest({
+        directory: isUnprivileged ? '.' : directory,
+        inherit,
+        isLazy: false,
+        isUnprivileged,
+      }),
+      command: [
+        ...agent.failpoints.command('criu-restore', agent.config.criu.command),
+        ...(isUnprivileged ? [NO_CONFIG_ARGUMENT] : []),
+      ],
+    };
   }
-}
-
-function ownerArguments(owner: Owner, manifest: Manifest): string[] {
-  const { clocks, ledTerminal, capabilities, hardLimits, scheduling } = manifest;
-  return [
-    ...ownerPlanLines(owner, { clockOffsets: restartOffsets(clocks), hardLimits, capabilities }),
-    ...(owner.kind === 'user' && ledTerminal ? ['leader=1'] : []),
-    ...formatScheduling(scheduling).map((thread) => `sched=${thread}`),
-  ];
 }
 
 // Has krg-restart raise pid_max during the restore if needed. This node's pid_max is the end of its own PID
 // range, and PIDs that other nodes assigned can lie above that limit.
-function pidMaxArguments(images: string, { high }: PidRange): string[] {
+function planPidMax(images: string, { high }: PidRange): PidMax | undefined {
   const highest = highestPid(images);
-  return highest > high && hasPerNamespacePidMax(release()) ? [`pids=${highest}:${high + 1}`] : [];
+  return highest > high && hasPerNamespacePidMax(release())
+    ? { raised: highest + 1, normal: high + 1 }
+    : undefined;
 }

@@ -101,6 +101,36 @@ static void provide_outsider(const char *credentials) {
     putenv(variable);
 }
 
+/*
+ * Parses "UID:GID:BOUNDING:GROUP,GROUP...", with BOUNDING in hexadecimal and followed by "n" for
+ * no_new_privs. Returns false if `text` is malformed or the UID is 0.
+ */
+static bool parse_user_credentials(const char *text, struct user_credentials *credentials) {
+    credentials->group_count = 0;
+    if (!read_id(&text, &credentials->uid) || credentials->uid == 0 || *text++ != ':') return false;
+    if (!read_id(&text, &credentials->gid) || *text++ != ':') return false;
+    char *end;
+    credentials->bounding = strtoull(text, &end, 16);
+    if (end == text) return false;
+    credentials->no_new_privs = *end == 'n';
+    end += credentials->no_new_privs;
+    if (*end != ':') return false;
+    text = end + 1;
+    while (*text != '\0') {
+        if (credentials->group_count == MAX_GROUPS) return false;
+        if (!read_id(&text, &credentials->groups[credentials->group_count++])) return false;
+        if (*text == ',') text++;
+    }
+    return true;
+}
+
+static void set_criu_owner(struct criu_context *criu, const char *text) {
+    static struct user_credentials credentials;
+    criu->is_root = strcmp(text, "root") == 0;
+    criu->user = criu->is_root ? NULL : &credentials;
+    if (!criu->is_root && !parse_user_credentials(text, &credentials)) die(EXIT_USAGE, "invalid --user");
+}
+
 /* Parses argv and returns the CRIU command line. Exits with status 2 on a usage error. */
 static char **read_options(int argc, char **argv, struct criu_context *criu, bool *is_confined) {
     static const struct option long_options[] = {
@@ -128,7 +158,7 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
         }
     }
     if (argv[optind] == NULL) die(EXIT_USAGE, "missing command after --");
-    if (!has_criu_owner(criu)) die(EXIT_USAGE, "missing --user");
+    if (!criu->is_root && criu->user == NULL) die(EXIT_USAGE, "missing --user");
     if (!*is_confined && criu->sandbox_holder != NULL) die(EXIT_USAGE, "missing --freezer");
     criu->is_confined = criu->dump_launcher != NULL;
     if (criu->is_confined && criu->sandbox_holder == NULL) die(EXIT_USAGE, "missing --sandbox");
@@ -138,11 +168,11 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
 
 /* Creates the scratch directory, and makes this process the parent of every orphan that CRIU leaves. */
 static void confine(struct worker *worker, struct criu_context *criu) {
-    static struct user_credentials owner; /* root, unless overwritten */
+    static struct user_credentials root; /* all IDs are 0 */
+    const struct user_credentials *owner = criu->is_root ? &root : criu->user;
     static char path[32];
-    if (!criu->is_root && !parse_user_credentials(criu->user, &owner)) die(EXIT_USAGE, "invalid --user");
     if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) die(EXIT_REFUSED, "cannot become a subreaper: %m");
-    worker->scratch = create_scratch(owner.uid, owner.gid, criu->sandbox_holder != NULL);
+    worker->scratch = create_scratch(owner->uid, owner->gid, criu->sandbox_holder != NULL);
     if (worker->scratch < 0) die(EXIT_REFUSED, "%s", failure());
     snprintf(path, sizeof path, "/proc/self/fd/%d", worker->scratch);
     criu->images_dir = path;
@@ -329,7 +359,7 @@ int main(int argc, char **argv) {
     if (criu.dump_launcher != NULL) continue_in_domain(&criu);
     if (is_confined) confine(&worker, &criu);
     start_worker(&worker, &criu, command);
-    if (!criu.is_root) start_yama_helper(FREEZER, criu.user);
+    if (!criu.is_root) start_yama_helper(FREEZER, criu.user->uid);
     drop_privileges(&worker);
     relay(&worker);
     if (is_confined) {

@@ -14,7 +14,6 @@
 #include "lib/process-handle.h"
 #include "lib/syscall-filter.h"
 #include "lib/text-files.h"
-#include "lib/user-credentials.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -197,17 +196,15 @@ _Noreturn static void run_helper(int socket, int freezer_fd, uid_t uid, pid_t wo
     _exit(0);
 }
 
-void start_yama_helper(int freezer_fd, const char *user) {
-    static struct user_credentials owner;
+void start_yama_helper(int freezer_fd, uid_t uid) {
     char scope[8];
     int ends[2];
     has_yama = read_text("/proc/sys/kernel/yama/ptrace_scope", scope, sizeof scope) > 0;
     if (!(has_yama && scope[0] == '1') && getenv("KRG_ASSUME_YAMA") == NULL) return;
-    if (!parse_user_credentials(user, &owner)) die(EXIT_USAGE, "invalid --user");
     const pid_t worker = getpid();
     const pid_t helper = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0 ? fork() : -1;
     if (helper < 0) die(EXIT_REFUSED, "cannot start the helper for Yama: %m");
-    if (helper == 0) run_helper(ends[1], freezer_fd, owner.uid, worker);
+    if (helper == 0) run_helper(ends[1], freezer_fd, uid, worker);
     close(ends[1]);
     helper_socket = ends[0];
 }

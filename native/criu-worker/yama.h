@@ -7,13 +7,13 @@
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/types.h>
 
 /*
  * Forks the helper if the scope is 1, or if a test has set KRG_ASSUME_YAMA. Call before dropping privileges.
- * The helper keeps `freezer_fd`, to which a request may refer. `user` has CRIU's credentials. Exits on
- * failure.
+ * The helper keeps `freezer_fd`, to which a request may refer. `uid` is CRIU's user. Exits on failure.
  */
-void start_yama_helper(int freezer_fd, const char *user);
+void start_yama_helper(int freezer_fd, uid_t uid);
 
 /*
  * Runs the helper, if there is one, on the freezer cgroup of the agent's `request` for CRIU. Leaves the

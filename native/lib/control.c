@@ -2,8 +2,10 @@
 #include "lib/control.h"
 
 #include "lib/errors.h"
+#include "lib/text-files.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 /* A request can list every thread or descriptor of a large tree, and so exceed the usual size of a frame. */
@@ -19,6 +21,21 @@ void *unpack_or_die(const ProtobufCMessageDescriptor *descriptor, const struct f
     clear_failure();
     void *message = unpack_control(descriptor, frame);
     if (message == NULL) die(EXIT_USAGE, "%s", failure());
+    return message;
+}
+
+void *unpack_arguments(const ProtobufCMessageDescriptor *descriptor, char *const *arguments, int count) {
+    unsigned char *bytes = NULL;
+    size_t size = 0;
+    for (int i = 0; i < count; i++) {
+        const size_t added = strlen(arguments[i]) / 2;
+        bytes = realloc(bytes, size + added + 1);
+        if (bytes == NULL) kill_self();
+        if (!parse_hex(arguments[i], bytes + size, added)) die(EXIT_USAGE, "the request is not hexadecimal");
+        size += added;
+    }
+    void *message = unpack_or_die(descriptor, &(struct frame){.payload = bytes, .size = size});
+    free(bytes);
     return message;
 }
 

@@ -22,6 +22,14 @@ void *unpack_control(const ProtobufCMessageDescriptor *descriptor, const struct 
 #define UNPACK_OR_DIE(name, frame) ((CONTROL_TYPE(name) *)unpack_or_die(&name##__descriptor, frame))
 void *unpack_or_die(const ProtobufCMessageDescriptor *descriptor, const struct frame *frame);
 
+/*
+ * Decodes a message from `count` arguments, each of which holds the next bytes in hexadecimal. Exits with an
+ * error message if the arguments are malformed.
+ */
+#define UNPACK_ARGUMENTS(name, arguments, count)                                                             \
+    ((CONTROL_TYPE(name) *)unpack_arguments(&name##__descriptor, arguments, count))
+void *unpack_arguments(const ProtobufCMessageDescriptor *descriptor, char *const *arguments, int count);
+
 /* Frees a message from UNPACK(). Does nothing for NULL. */
 void free_control(void *message);
 

@@ -36,17 +36,6 @@ struct guard {
     ino_t time_namespace;
 };
 
-bool parse_hard_limits(const char *text, struct hard_limits *limits) {
-    for (int i = 0; i < RLIM_NLIMITS; i++) {
-        char *end;
-        long long value = strtoll(text, &end, 10);
-        if (end == text || value < -1 || *end != (i == RLIM_NLIMITS - 1 ? '\0' : ',')) return false;
-        limits->values[i] = value < 0 ? RLIM_INFINITY : (rlim_t)value;
-        text = end + 1;
-    }
-    return true;
-}
-
 /* Returns 0 for a thread that has exited. stat(2) would make the kernel create and destroy an inode. */
 static ino_t time_namespace_of(pid_t tid) {
     static const char PREFIX[] = "time:[";

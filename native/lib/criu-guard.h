@@ -13,9 +13,6 @@ struct hard_limits {
     rlim_t values[RLIM_NLIMITS];
 };
 
-/* Parses one decimal number per resource, separated by commas; -1 means unlimited. */
-bool parse_hard_limits(const char *text, struct hard_limits *limits);
-
 /*
  * Starts the guard for the calling process, which is about to execute CRIU. The caller must have created a
  * time namespace for its children, by which the guard recognizes CRIU's descendants. The guard stays in the

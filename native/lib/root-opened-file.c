@@ -121,31 +121,28 @@ static int fetch_locked_file(const char *address, unsigned long lock_id, int fla
     return fd;
 }
 
-int reopen_root_opened(const char *text, const char *sandbox_holder, int *target_fd) {
-    unsigned flags;
-    long long offset;
-    unsigned long device;
-    struct unique_id id;
-    int used = 0;
+int reopen_root_opened(const ReopenedFile *file, const char *sandbox_holder) {
+    const char *path = file->path;
+    const int flags = (int)file->flags;
+    /* The agent rounds the offset of a directory's end, which can be LLONG_MAX, upward. */
+    const long long offset = file->offset > LLONG_MAX ? LLONG_MAX : (long long)file->offset;
     struct stat file_stat;
     bool root_controlled;
-    if (sscanf(text, "%d:%o:%lld:%lu:%383[^:]:%n", target_fd, &flags, &offset, &device, id.text, &used) !=
-            5 ||
-        used == 0) {
-        fail("root-opened=%s: expected <fd>:<flags>:<offset>:<device>:<unique ID>:<path>", text);
+    /* An empty ID would match every file for which unique_id_of() fails. */
+    if (*file->unique_id == '\0') {
+        fail("cannot open %s: the identity of the file is unknown", path);
         return -1;
     }
-    const char *path = text + used;
-    if (*path == '@') return fetch_locked_file(path + 1, strtoul(id.text, NULL, 10), (int)flags, offset);
+    if (*path == '@') return fetch_locked_file(path + 1, strtoul(file->unique_id, NULL, 10), flags, offset);
     int root = sandbox_holder == NULL ? open("/", O_PATH | O_DIRECTORY | O_CLOEXEC)
                                       : open_holder_file(sandbox_holder, "root", O_PATH | O_DIRECTORY);
     int fd = -1;
     int path_fd = root < 0 ? -1 : resolve_as_root(root, path, &root_controlled);
     if (path_fd < 0 || fstat(path_fd, &file_stat) != 0) fail("cannot open %s: %s", path, strerror(errno));
-    else if (!root_controlled || file_stat.st_dev != device ||
-             strcmp(unique_id_of(path_fd).text, id.text) != 0)
+    else if (!root_controlled || file_stat.st_dev != file->dev ||
+             strcmp(unique_id_of(path_fd).text, file->unique_id) != 0)
         fail("%s was replaced by a different file", path);
-    else if ((fd = reopen_path_fd(path_fd, (int)flags, offset)) < 0)
+    else if ((fd = reopen_path_fd(path_fd, flags, offset)) < 0)
         fail("cannot open %s: %s", path, strerror(errno));
     if (path_fd >= 0) close(path_fd);
     if (root >= 0) close(root);

@@ -4,6 +4,8 @@
  * path that no other user can have chosen or swapped.
  */
 #pragma once
+#include "lib/control.h"
+
 #include <stdbool.h>
 #include <sys/types.h>
 
@@ -33,17 +35,16 @@ struct unique_id unique_id_of(int fd);
 int resolve_as_root(int root, const char *path, bool *root_controlled);
 
 /*
- * Reopens the file described by "FD:FLAGS:OFFSET:DEVICE:UNIQUE_ID:PATH", where FLAGS is octal as in
- * /proc/PID/fdinfo. Stores FD, the number that the program expects, in `target_fd`. Returns the new
- * descriptor, or -1 after fail(), which includes the case that PATH now names a different file.
+ * Reopens the file with its flags and offset. Returns the new descriptor, or -1 after fail(), which includes
+ * the case that `path` now names a different file.
  *
- * If PATH is "@ADDRESS", UNIQUE_ID is a decimal lock ID. The function then fetches the open file that holds
- * this lock from the krg-homefs file server at that abstract socket address.
+ * If `path` is "@ADDRESS", `unique_id` is a decimal lock ID. The function then fetches the open file that
+ * holds this lock from the krg-homefs file server at that abstract socket address.
  *
  * Unless `sandbox_holder` is NULL, the file is opened through the mounts of that sandbox (lib/sandbox.h),
  * because CRIU cannot dump a file of another mount namespace.
  */
-int reopen_root_opened(const char *text, const char *sandbox_holder, int *target_fd);
+int reopen_root_opened(const ReopenedFile *file, const char *sandbox_holder);
 
 /*
  * Like fork(2), but parent and child share the working directory (CLONE_FS). A process can get a working

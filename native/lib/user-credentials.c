@@ -6,6 +6,7 @@
 
 #include "lib/confine-guest.h"
 #include "lib/criu-guard.h"
+#include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/login-uid.h"
 #include "lib/sandbox.h"
@@ -56,25 +57,6 @@ enum {
     CRIU_CAPABILITY_COUNT_NO_SANDBOX = CRIU_CAPABILITY_COUNT - 2
 };
 
-bool parse_user_credentials(const char *text, struct user_credentials *credentials) {
-    credentials->group_count = 0;
-    if (!read_id(&text, &credentials->uid) || credentials->uid == 0 || *text++ != ':') return false;
-    if (!read_id(&text, &credentials->gid) || *text++ != ':') return false;
-    char *end;
-    credentials->bounding = strtoull(text, &end, 16);
-    if (end == text) return false;
-    credentials->no_new_privs = *end == 'n';
-    end += credentials->no_new_privs;
-    if (*end != ':') return false;
-    text = end + 1;
-    while (*text != '\0') {
-        if (credentials->group_count == MAX_GROUPS) return false;
-        if (!read_id(&text, &credentials->groups[credentials->group_count++])) return false;
-        if (*text == ',') text++;
-    }
-    return true;
-}
-
 /*
  * Drops the capabilities that are not in `kept_mask` from the bounding set. CRIU would need root to do so for
  * the restored program, so the images are edited to claim a full bounding set
@@ -100,14 +82,20 @@ static const struct hard_limits CRIU_MIN_LIMITS = {{
     [RLIMIT_AS] = 256 << 20,
 }};
 
+static struct hard_limits hard_limits_of(const CriuUser *restore) {
+    struct hard_limits limits;
+    for (int i = 0; i < RLIM_NLIMITS; i++)
+        limits.values[i] = restore->hard_limits[i] < 0 ? RLIM_INFINITY : (rlim_t)restore->hard_limits[i];
+    return limits;
+}
+
 /*
  * Gives a restore the program's hard limits, which an unprivileged CRIU could only lower. Errors are ignored,
  * because root in a container cannot raise hard limits.
  */
-static void set_restore_limits(const char *program_limits) {
+static void set_restore_limits(const CriuUser *restore) {
     struct rlimit limit;
-    struct hard_limits program = {{0}};
-    parse_hard_limits(program_limits, &program); /* validated by guard_user_restore() */
+    const struct hard_limits program = hard_limits_of(restore);
     for (int i = 0; i < RLIM_NLIMITS; i++) {
         if (getrlimit(i, &limit) != 0) continue;
         rlim_t least = CRIU_MIN_LIMITS.values[i];
@@ -121,11 +109,11 @@ static void set_restore_limits(const char *program_limits) {
  * A dump leaves no process behind and keeps root's limits, except for the limits on priority. CRIU puts its
  * own descriptors just below the soft limit, and cannot raise that limit itself.
  */
-static void set_limits(const char *program_limits) {
+static void set_limits(const CriuUser *restore) {
     const struct rlimit none = {0, 0};
     struct rlimit files;
-    if (program_limits != NULL) {
-        set_restore_limits(program_limits);
+    if (restore != NULL) {
+        set_restore_limits(restore);
     } else {
         setrlimit(RLIMIT_NICE, &none);
         setrlimit(RLIMIT_RTPRIO, &none);
@@ -139,19 +127,17 @@ bool open_criu_log(const struct criu_context *criu, int ends[2]) {
     if (pipe2(ends, O_CLOEXEC) != 0) return false;
     fcntl(ends[0], F_SETFL, O_NONBLOCK);
     fcntl(ends[0], F_SETPIPE_SZ, LOG_BYTES); /* the default size suffices for all but the largest trees */
-    return fchown(ends[1], (uid_t)strtoul(criu->user, NULL, 10), (gid_t)-1) == 0;
+    return fchown(ends[1], criu->user->uid, (gid_t)-1) == 0;
 }
 
-void apply_sched_attributes(const char *text) {
-    struct sched_param schedule = {0};
+void apply_sched_attributes(const PrivilegedScheduling *thread) {
+    const struct sched_param schedule = {.sched_priority = (int)thread->priority};
     char path[48], score[16];
-    int tid, nice, policy, oom;
-    if (sscanf(text, "%d:%d:%d:%d:%d", &tid, &nice, &policy, &schedule.sched_priority, &oom) != 5) return;
-    setpriority(PRIO_PROCESS, (id_t)tid, nice);
-    sched_setscheduler(tid, policy, &schedule);
-    snprintf(path, sizeof path, "/proc/%d/oom_score_adj", tid);
-    snprintf(score, sizeof score, "%d", oom);
-    if (oom < 0) write_text(path, score);
+    setpriority(PRIO_PROCESS, thread->tid, thread->nice);
+    sched_setscheduler((pid_t)thread->tid, (int)thread->policy, &schedule);
+    snprintf(path, sizeof path, "/proc/%u/oom_score_adj", thread->tid);
+    snprintf(score, sizeof score, "%d", thread->oom_score);
+    if (thread->oom_score < 0) write_text(path, score);
 }
 
 bool switch_to_user(const struct user_credentials *credentials) {
@@ -190,16 +176,16 @@ bool switch_to_criu_user(const struct user_credentials *credentials, bool enters
 }
 
 /*
- * Creates a time namespace with the program's clock offsets, given as "MONOTONIC:BOOTTIME" in microseconds.
+ * Creates a time namespace with the program's clock offsets.
  * CRIU sets clock offsets only when running as root, so an unprivileged CRIU must inherit them.
  */
-static bool set_clock_offsets(const char *offsets) {
+static bool set_clock_offsets(const CriuUser *restore) {
     enum { US_PER_S = 1000000, NS_PER_US = 1000 };
     static const char *const CLOCKS[] = {"monotonic", "boottime"};
-    long long us[2];
+    const long long us[] = {restore->monotonic_offset_us, restore->boottime_offset_us};
     char text[128];
     int length = 0;
-    if (sscanf(offsets, "%lld:%lld", &us[0], &us[1]) != 2 || unshare(CLONE_NEWTIME) != 0) return false;
+    if (unshare(CLONE_NEWTIME) != 0) return false;
     for (int i = 0; i < 2; i++) {
         long long seconds = us[i] / US_PER_S - (us[i] % US_PER_S < 0);
         length += snprintf(text + length, sizeof text - (size_t)length, "%s %lld %lld\n", CLOCKS[i], seconds,
@@ -287,40 +273,62 @@ void join_time_namespace(const struct criu_context *criu) {
     close(fd);
 }
 
-void set_criu_owner(struct criu_context *criu, const char *text) {
-    criu->is_root = strcmp(text, "root") == 0;
-    criu->user = criu->is_root ? NULL : text;
+/* Rejects the ID 4294967295, with which setresuid(2) and setresgid(2) would keep root's ID. */
+static bool read_credentials(struct user_credentials *into, const CriuUser *user) {
+    const User *ids = user->ids;
+    if (ids->uid == 0 || ids->uid == UINT32_MAX || ids->gid == UINT32_MAX || ids->n_groups > MAX_GROUPS)
+        return false;
+    *into = (struct user_credentials){.uid = ids->uid,
+                                      .gid = ids->gid,
+                                      .bounding = user->bounding,
+                                      .no_new_privs = user->no_new_privs,
+                                      .group_count = ids->n_groups};
+    for (size_t i = 0; i < ids->n_groups; i++)
+        if ((into->groups[i] = ids->groups[i]) == UINT32_MAX) return false;
+    return true;
+}
+
+static bool has_valid_limits(const CriuUser *user) {
+    for (size_t i = 0; i < user->n_hard_limits; i++)
+        if (user->hard_limits[i] < -1) return false;
+    return user->n_hard_limits == RLIM_NLIMITS;
+}
+
+bool read_criu_context(struct criu_context *criu, const CriuPlan *plan) {
+    static struct user_credentials credentials;
+    const CriuUser *user = plan->user;
+    if (user == NULL ? !plan->is_root : plan->is_root || !read_credentials(&credentials, user))
+        return fail("invalid user credentials");
+    if (user != NULL && !has_valid_limits(user)) return fail("invalid resource limits");
+    criu->is_root = plan->is_root;
+    criu->user = user == NULL ? NULL : &credentials;
+    criu->restore = user;
+    criu->images_dir = plan->images;
+    return true;
 }
 
 const char *guard_user_restore(const struct criu_context *criu, int timeout_ms) {
-    static struct user_credentials credentials;
-    struct hard_limits limits;
     if (criu->is_root) return NULL;
     errno = EINVAL;
-    if (criu->user == NULL || !parse_user_credentials(criu->user, &credentials))
-        return "invalid user credentials";
-    if (criu->hard_limits == NULL || !parse_hard_limits(criu->hard_limits, &limits))
-        return "invalid resource limits";
-    if (criu->clock_offsets == NULL || !set_clock_offsets(criu->clock_offsets))
-        return "cannot set the clock offsets";
-    return start_criu_guard(credentials.uid, &limits, timeout_ms) ? NULL : "cannot start krg-criu-guard";
+    if (criu->restore == NULL) return "invalid user credentials";
+    if (!set_clock_offsets(criu->restore)) return "cannot set the clock offsets";
+    const struct hard_limits limits = hard_limits_of(criu->restore);
+    return start_criu_guard(criu->user->uid, &limits, timeout_ms) ? NULL : "cannot start krg-criu-guard";
 }
 
 /*
  * Performs the steps that need root, before switching to the user. Returns NULL, or a description of the
  * failed step.
  */
-static const char *prepare_user(const struct criu_context *criu, uid_t uid) {
+static const char *prepare_user(const struct criu_context *criu) {
+    const CriuUser *restore = criu->restore;
     set_criu_environment();
-    long login_uid = uid;
-    errno = EINVAL;
-    if ((criu->login_uid != NULL && !parse_number(criu->login_uid, 0, UINT32_MAX, &login_uid)) ||
-        !set_login_uid((uint32_t)login_uid))
+    if (!set_login_uid(restore != NULL && restore->has_login_uid ? restore->login_uid : criu->user->uid))
         return "cannot set the login UID";
-    set_limits(criu->hard_limits);
+    set_limits(restore);
     setpriority(PRIO_PROCESS, 0, 0); /* an unprivileged CRIU cannot lower the nice value */
     if (criu->is_confined) return install_confinement_filter() ? NULL : "cannot install the seccomp filter";
-    if (criu->seccomp_filter) install_seccomp_filter();
+    if (restore != NULL && restore->has_filter) install_seccomp_filter();
     return NULL;
 }
 
@@ -338,15 +346,13 @@ const char *enter_criu_namespaces(const struct criu_context *criu) {
 }
 
 const char *become_criu_owner(const struct criu_context *criu) {
-    static struct user_credentials credentials;
     if (criu->is_root) return NULL;
-    if (criu->user == NULL || !parse_user_credentials(criu->user, &credentials))
-        return "invalid user credentials";
-    const char *problem = prepare_user(criu, credentials.uid);
+    if (criu->user == NULL) return "invalid user credentials";
+    const char *problem = prepare_user(criu);
     if (problem != NULL) return problem;
-    if (credentials.no_new_privs && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
+    if (criu->user->no_new_privs && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
         return "cannot set no_new_privs";
-    return switch_to_criu_user(&credentials, criu->sandbox_holder != NULL)
+    return switch_to_criu_user(criu->user, criu->sandbox_holder != NULL)
                ? NULL
                : "cannot switch to the user's credentials";
 }

@@ -4,6 +4,8 @@
  * entering a sandbox, none gives access to files that the user may not open.
  */
 #pragma once
+#include "lib/control.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -20,12 +22,6 @@ struct user_credentials {
     size_t group_count;
 };
 
-/*
- * Parses "UID:GID:BOUNDING:GROUP,GROUP...", with BOUNDING in hexadecimal and followed by "n" for
- * no_new_privs. Returns false if `text` is malformed or the UID is 0.
- */
-bool parse_user_credentials(const char *text, struct user_credentials *credentials);
-
 /* Switches to the user, without any capabilities or the session keyring. Returns false with errno. */
 bool switch_to_user(const struct user_credentials *credentials);
 
@@ -37,34 +33,23 @@ bool switch_to_user(const struct user_credentials *credentials);
 bool switch_to_criu_user(const struct user_credentials *credentials, bool enters_sandbox);
 
 /*
- * Sets the scheduling attributes that need root on a restored thread that has not run yet. `text` is
- * "TID:NICE:POLICY:PRIORITY:OOM", with the values of sched(7) and an oom_score_adj that is applied only if
- * negative. Settings that even root cannot apply, for example in a container, are skipped.
+ * Sets the scheduling attributes that need root on a restored thread that has not run yet. Settings that even
+ * root cannot apply, for example in a container, are skipped.
  */
-void apply_sched_attributes(const char *text);
+void apply_sched_attributes(const PrivilegedScheduling *thread);
 
 /*
  * The user and environment in which CRIU runs, as given for example by a PLAN frame
  * (docs/reference/native-protocol.md).
  */
 struct criu_context {
-    /* Set by set_criu_owner(). A context with neither field is invalid; it does not mean root. */
+    /* A context with neither `is_root` nor `user` is invalid; it does not mean root. */
     bool is_root;
-    const char *user;       /* text for parse_user_credentials(); NULL for root */
-    const char *images_dir; /* the images directory, which the user cannot reach by path */
-    /*
-     * The offsets of the program's clocks from the kernel's clocks, as "MONOTONIC:BOOTTIME" in microseconds;
-     * required for a user's restore. This field and the next two are ignored for root.
-     */
-    const char *clock_offsets;
-    /* The program's hard limits, for parse_hard_limits() (lib/criu-guard.h); required for a user's restore.
-     */
-    const char *hard_limits;
-    const char *login_uid; /* for set_login_uid(), in decimal; NULL for the user's UID. Ignored for root. */
-    const char *clocks_of; /* for a dump: the PID for join_time_namespace(), or NULL */
-    /* Install krgrun's filter (lib/seccomp-filter.h), which an unprivileged CRIU cannot restore. */
-    bool seccomp_filter;
-    const char *sandbox_holder; /* identifies the program's sandbox (lib/sandbox.h), or NULL */
+    const struct user_credentials *user; /* NULL for root */
+    const CriuUser *restore;             /* the settings of a user's restore; NULL for root and for a dump */
+    const char *images_dir;              /* the images directory, which the user cannot reach by path */
+    const char *clocks_of;               /* for a dump: the PID for join_time_namespace(), or NULL */
+    const char *sandbox_holder;          /* identifies the program's sandbox (lib/sandbox.h), or NULL */
     bool is_confined; /* the program is tainted (lib/confine-guest.h); requires `user` and `sandbox_holder` */
     const char *dump_launcher; /* the address of lib/dump-launcher.h; required if `is_confined` */
     const int *namespace_fds;  /* for the dump of a tainted tree: the result of attach_to_original() */
@@ -78,13 +63,11 @@ struct criu_context {
  */
 void join_time_namespace(const struct criu_context *criu);
 
-/* Sets the owner from the value of a `user=` key: "root", or text for parse_user_credentials(). */
-void set_criu_owner(struct criu_context *criu, const char *text);
-
-/* Whether set_criu_owner() has been called. Every program must check this before it starts CRIU. */
-static inline bool has_criu_owner(const struct criu_context *criu) {
-    return criu->is_root != (criu->user != NULL);
-}
+/*
+ * Fills in the owner, the settings and the images directory of a restore. `plan` must outlive `criu`, and a
+ * process can have only one such context. Returns false after fail().
+ */
+bool read_criu_context(struct criu_context *criu, const CriuPlan *plan);
 
 /*
  * The first step of a user's restore, in the process that will execute CRIU. Creates the program's time

@@ -2,15 +2,10 @@
  * krg-restart: restores a checkpointed program with CRIU, as a child of this process and connected to this
  * process's streams and terminal. Afterwards krg-restart acts as a proxy that forwards signals and passes on
  * the program's exit status (lib/child-proxy.h, caller.c). The agent authorizes the restart and supplies the
- * arguments; struct plan describes them.
+ * arguments; plan.c describes them.
  *
  *   krg-restart ask PID VERSION
- *   krg-restart [caller=FD from=PATH] pid=N images=DIR [cgroup=PATH] preload=LIBRARY
- *       (user=root | user=UID:GID:BOUNDING:GROUPS clocks=US:US limits=LIMIT,... [login=UID] [filter=1])
- *       [leader=1] [sched=TID:NICE:POLICY:PRIORITY:OOM]... [stream=FD:KIND:DIRECTION:ORIGINAL_FD]...
- *       [root-opened=FILE]... [directory=FD] [lost=PID:FD]... [report=FD] [mark=PATH]
- *       [truncate=INODE:SIZE:SINCE:FILE]... [copies=DIR rollback=SINCE:FILE...]
- *       [pids=HIGHEST:USUAL] request=HEX -- CRIU [ARGS...]
+ *   krg-restart [--mark=PATH] [--file=PATH]... PLAN... -- CRIU [ARGS...]
  *
  * An ordinary user runs the first form, which requests that the agent run the second form as root (caller.c).
  * If root runs the second form for a user's program, the program gets only relayed streams (caller.c).
@@ -21,7 +16,6 @@
 #include "lib/criu-worker.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
-#include "lib/pairs.h"
 #include "lib/proc.h"
 #include "lib/process-handle.h"
 #include "lib/reset-socket.h"
@@ -52,150 +46,14 @@
 #include <unistd.h>
 
 enum {
-    MAX_TRUNCATIONS = 256,
-    MAX_STREAMS = 64,
-    MAX_SCHED_ATTRIBUTES = 4096,
-    MAX_LOST_SOCKETS = 4096,
     STANDARD_STREAMS = 3,
-    KIND_BYTES = 8,
     MAX_ANCESTORS = 4096,
     USER_CRIU_TIMEOUT_MS = 3600000, /* a user can stop CRIU, and CRIU has a capability */
     MAX_OPEN_DIRECTORIES = 16       /* for nftw(3) */
 };
 
-/* A descriptor of the checkpointed program that was connected to something outside the process tree. */
-struct stream {
-    int target_fd;         /* the number under which CRIU inherits the replacement */
-    int original_fd;       /* the number in the program */
-    char kind[KIND_BYTES]; /* pipe, sock or tty */
-    char direction[KIND_BYTES];
-};
-
-/*
- * An open file that the program's user may not open, so root opens the file instead (lib/root-opened-file.h).
- */
-struct root_opened {
-    const char *text;
-    int target_fd, fd;
-};
-
-struct plan {
-    long pid;
-    const char *images, *cgroup;
-    struct criu_context user; /* the credentials with which CRIU runs */
-    const char *preload;      /* path of krg-ctty.so */
-    bool leader;              /* the program leads the terminal's session */
-    struct stream streams[MAX_STREAMS];
-    int stream_count;
-    struct root_opened root_opened[MAX_ROOT_OPENED];
-    int root_opened_count;
-    long caller;               /* connection to the client (caller.c); 0 for root's program and for a job */
-    const char *caller_cgroup; /* the requesting user's cgroup, whose limits apply to the restart */
-    /* The `target_fd` of the root-opened working directory; 0 if the user may enter the directory. */
-    long directory;
-    const char *sched_attributes[MAX_SCHED_ATTRIBUTES]; /* for apply_sched_attributes() */
-    int sched_attribute_count;
-    const char *lost_sockets[MAX_LOST_SOCKETS]; /* connections whose peer was not checkpointed */
-    int lost_socket_count;
-    long report;                              /* descriptor for the outcome; 0: standard error */
-    const char *mark;                         /* for mark_restored(); may be NULL */
-    const char *truncations[MAX_TRUNCATIONS]; /* for roll_back_files() */
-    int truncation_count;
-    const char *copies_dir, *rollbacks[MAX_ROLLBACK_FILES]; /* for open_checkpoint_copies() */
-    int rollback_count;
-    long pid_limit, normal_pid_limit; /* pid_max during and after the restore; 0: unchanged */
-    unsigned char request[CRIU_MAX_BYTES];
-    size_t request_size;
-    char **criu;
-};
-
-static void read_request(struct plan *plan, const char *hex) {
-    plan->request_size = strlen(hex) / 2;
-    if (plan->request_size > sizeof plan->request || !parse_hex(hex, plan->request, plan->request_size))
-        die(EXIT_USAGE, "request=: expected at most %zu bytes in hexadecimal", sizeof plan->request);
-}
-
-static void read_stream(struct plan *plan, const char *text) {
-    struct stream *stream = &plan->streams[plan->stream_count];
-    if (plan->stream_count == MAX_STREAMS ||
-        sscanf(text, "%d:%7[a-z]:%7[a-z]:%d", &stream->target_fd, stream->kind, stream->direction,
-               &stream->original_fd) != 4)
-        die(EXIT_USAGE, "stream=%s: invalid stream", text);
-    plan->stream_count++;
-}
-
-static void read_root_opened(struct plan *plan, const char *text) {
-    if (plan->root_opened_count == MAX_ROOT_OPENED)
-        die(EXIT_USAGE, "too many restricted files (limit %d)", MAX_ROOT_OPENED);
-    plan->root_opened[plan->root_opened_count++].text = text;
-}
-
-static void read_sched_attributes(struct plan *plan, const char *text) {
-    if (plan->sched_attribute_count == MAX_SCHED_ATTRIBUTES)
-        die(EXIT_USAGE, "too many sched= arguments (limit %d)", MAX_SCHED_ATTRIBUTES);
-    plan->sched_attributes[plan->sched_attribute_count++] = text;
-}
-
-static void read_lost_socket(struct plan *plan, const char *text) {
-    if (plan->lost_socket_count == MAX_LOST_SOCKETS)
-        die(EXIT_USAGE, "too many lost= arguments (limit %d)", MAX_LOST_SOCKETS);
-    plan->lost_sockets[plan->lost_socket_count++] = text;
-}
-
-static void read_truncation(struct plan *plan, const char *text) {
-    if (plan->truncation_count == MAX_TRUNCATIONS)
-        die(EXIT_USAGE, "too many truncate= arguments (limit %d)", MAX_TRUNCATIONS);
-    plan->truncations[plan->truncation_count++] = text;
-}
-
-static void read_rollback(struct plan *plan, const char *text) {
-    if (plan->rollback_count == MAX_ROLLBACK_FILES)
-        die(EXIT_USAGE, "too many rollback= arguments (limit %d)", MAX_ROLLBACK_FILES);
-    plan->rollbacks[plan->rollback_count++] = text;
-}
-
-static void read_pids(struct plan *plan, const char *text) {
-    if (sscanf(text, "%ld:%ld", &plan->pid_limit, &plan->normal_pid_limit) != 2)
-        die(EXIT_USAGE, "pids=%s: expected RAISED_PID_MAX:NORMAL_PID_MAX", text);
-    plan->pid_limit++;
-}
-
-static void read_plan(struct plan *plan, char **next) {
-    const char *value;
-    for (; *next != NULL && strcmp(*next, "--") != 0; next++) {
-        if ((value = value_of(*next, "pid")) != NULL) parse_number(value, 1, INT_MAX, &plan->pid);
-        else if ((value = value_of(*next, "caller")) != NULL) parse_number(value, 3, INT_MAX, &plan->caller);
-        else if ((value = value_of(*next, "from")) != NULL) plan->caller_cgroup = value;
-        else if ((value = value_of(*next, "images")) != NULL) plan->images = value;
-        else if ((value = value_of(*next, "cgroup")) != NULL) plan->cgroup = value;
-        else if ((value = value_of(*next, "user")) != NULL) set_criu_owner(&plan->user, value);
-        else if ((value = value_of(*next, "limits")) != NULL) plan->user.hard_limits = value;
-        else if ((value = value_of(*next, "clocks")) != NULL) plan->user.clock_offsets = value;
-        else if ((value = value_of(*next, "login")) != NULL) plan->user.login_uid = value;
-        else if (value_of(*next, "filter") != NULL) plan->user.seccomp_filter = true;
-        else if ((value = value_of(*next, "preload")) != NULL) plan->preload = value;
-        else if (value_of(*next, "leader") != NULL) plan->leader = true;
-        else if ((value = value_of(*next, "stream")) != NULL) read_stream(plan, value);
-        else if ((value = value_of(*next, "root-opened")) != NULL) read_root_opened(plan, value);
-        else if ((value = value_of(*next, "directory")) != NULL)
-            parse_number(value, 0, INT_MAX, &plan->directory);
-        else if ((value = value_of(*next, "sched")) != NULL) read_sched_attributes(plan, value);
-        else if ((value = value_of(*next, "report")) != NULL) parse_number(value, 3, INT_MAX, &plan->report);
-        else if ((value = value_of(*next, "mark")) != NULL) plan->mark = value;
-        else if ((value = value_of(*next, "truncate")) != NULL) read_truncation(plan, value);
-        else if ((value = value_of(*next, "copies")) != NULL) plan->copies_dir = value;
-        else if ((value = value_of(*next, "rollback")) != NULL) read_rollback(plan, value);
-        else if ((value = value_of(*next, "pids")) != NULL) read_pids(plan, value);
-        else if ((value = value_of(*next, "lost")) != NULL) read_lost_socket(plan, value);
-        else if ((value = value_of(*next, "request")) != NULL) read_request(plan, value);
-        else die(EXIT_USAGE, "unknown argument %s; this program is internal to the restart command", *next);
-    }
-    if (*next == NULL || next[1] == NULL || plan->pid == 0 || plan->images == NULL ||
-        plan->request_size == 0 || !has_criu_owner(&plan->user))
-        die(EXIT_USAGE, "missing arguments; this program is internal to the restart command");
-    plan->user.images_dir = plan->images;
-    plan->criu = next + 1;
-}
+/* The descriptors of the files in `RestartPlan.root_opened`. */
+static int root_opened_fds[MAX_ROOT_OPENED];
 
 /* Returns a socket whose peer is closed, which tells the program that its original peer is gone. */
 static int hung_up_socket(void) {
@@ -206,7 +64,7 @@ static int hung_up_socket(void) {
 }
 
 /* Returns the descriptor of this process that replaces the program's original stream. */
-static int substitute_fd(const struct stream *stream) {
+static int substitute_fd(const RestartStream *stream) {
     if (strcmp(stream->kind, "tty") == 0) return find_terminal_fd();
     if (stream->original_fd >= 0 && stream->original_fd < STANDARD_STREAMS) return stream->original_fd;
     if (strcmp(stream->kind, "sock") == 0) return hung_up_socket();
@@ -240,35 +98,34 @@ static bool may_take_terminal(const struct plan *plan, int terminal) {
 
 static void check_terminal(const struct plan *plan) {
     int terminal = find_terminal_fd();
-    if (plan->leader && terminal >= 0 && !may_take_terminal(plan, terminal)) {
-        remove_images(plan->images);
+    if (plan->message->is_leader && terminal >= 0 && !may_take_terminal(plan, terminal)) {
+        remove_images(plan->criu.images_dir);
         die(EXIT_REFUSED,
-            "process %ld was the session leader of its terminal: restart it in the foreground of a terminal, not in a pipeline",
-            plan->pid);
+            "process %d was the session leader of its terminal: restart it in the foreground of a terminal, not in a pipeline",
+            plan->message->pid);
     }
-    for (int i = 0; i < plan->stream_count; i++)
-        if (strcmp(plan->streams[i].kind, "tty") == 0 && terminal < 0) {
-            remove_images(plan->images);
-            die(EXIT_REFUSED, "process %ld had a terminal: restart it from a terminal, or under script(1)",
-                plan->pid);
+    for (size_t i = 0; i < plan->message->n_streams; i++)
+        if (strcmp(plan->message->streams[i]->kind, "tty") == 0 && terminal < 0) {
+            remove_images(plan->criu.images_dir);
+            die(EXIT_REFUSED, "process %d had a terminal: restart it from a terminal, or under script(1)",
+                plan->message->pid);
         }
 }
 
-static void open_files(struct plan *plan) {
-    for (int i = 0; i < plan->root_opened_count; i++) {
-        struct root_opened *file = &plan->root_opened[i];
-        if ((file->fd = reopen_root_opened(file->text, NULL, &file->target_fd)) >= 0) continue;
-        remove_images(plan->images);
-        die(EXIT_REFUSED, "cannot restart process %ld: %s", plan->pid, failure());
+static void open_files(const struct plan *plan) {
+    for (size_t i = 0; i < plan->message->n_root_opened; i++) {
+        if ((root_opened_fds[i] = reopen_root_opened(plan->message->root_opened[i], NULL)) >= 0) continue;
+        remove_images(plan->criu.images_dir);
+        die(EXIT_REFUSED, "cannot restart process %d: %s", plan->message->pid, failure());
     }
 }
 
 static bool place_streams(const struct plan *plan) {
     close_at_exec_from(STANDARD_STREAMS);
-    for (int i = 0; i < plan->root_opened_count; i++)
-        if (dup2(plan->root_opened[i].fd, plan->root_opened[i].target_fd) < 0) return false;
-    for (int i = 0; i < plan->stream_count; i++)
-        if (dup2(substitute_fd(&plan->streams[i]), plan->streams[i].target_fd) < 0) return false;
+    for (size_t i = 0; i < plan->message->n_root_opened; i++)
+        if (dup2(root_opened_fds[i], plan->message->root_opened[i]->fd) < 0) return false;
+    for (size_t i = 0; i < plan->message->n_streams; i++)
+        if (dup2(substitute_fd(plan->message->streams[i]), plan->message->streams[i]->fd) < 0) return false;
     /*
      * If the program is not a session leader, CRIU takes the terminal from its standard input. CRIU's
      * messages go to its log file.
@@ -298,11 +155,11 @@ static void release_terminal(const struct plan *plan) {
 }
 
 static const char *enter_criu_credentials(const struct plan *plan) {
-    if (plan->preload == NULL || setenv("LD_PRELOAD", plan->preload, 1) != 0)
+    if (plan->message->criu->preload == NULL || setenv("LD_PRELOAD", plan->message->criu->preload, 1) != 0)
         return "cannot load krg-ctty.so";
-    if (plan->user.user == NULL) return NULL;
-    if (plan->leader) release_terminal(plan);
-    return enter_criu_context(&plan->user);
+    if (plan->criu.user == NULL) return NULL;
+    if (plan->message->is_leader) release_terminal(plan);
+    return enter_criu_context(&plan->criu);
 }
 
 /*
@@ -311,28 +168,30 @@ static const char *enter_criu_credentials(const struct plan *plan) {
  */
 static void join_caller_cgroup(const struct plan *plan) {
     char path[PATH_MAX], leader[16];
-    if (plan->caller_cgroup == NULL) return;
-    snprintf(path, sizeof path, "%s/cgroup.procs", plan->caller_cgroup);
+    const RestartCaller *caller = plan->message->caller;
+    if (caller == NULL) return;
+    snprintf(path, sizeof path, "%s/cgroup.procs", caller->cgroup);
     snprintf(leader, sizeof leader, "%d", getppid());
-    if (write_text(path, leader) != 0 || join_cgroup(plan->caller_cgroup) != 0)
-        warn("cannot join %s: %m", plan->caller_cgroup);
+    if (write_text(path, leader) != 0 || join_cgroup(caller->cgroup) != 0)
+        warn("cannot join %s: %m", caller->cgroup);
 }
 
 /* `log` receives the log of a user's CRIU. Root's CRIU writes to a file. */
 static pid_t start_criu(const struct plan *plan, int *parent_end, int *log) {
     int child_end, log_ends[2] = {-1, -1};
-    if (!plan->user.is_root && !open_criu_log(&plan->user, log_ends))
+    if (!plan->criu.is_root && !open_criu_log(&plan->criu, log_ends))
         die(EXIT_REFUSED, "cannot create the log: %m");
     *log = log_ends[0];
     if (!swrk_pair(parent_end, &child_end)) die(EXIT_REFUSED, "cannot create a socket: %m");
-    pid_t criu = plan->directory > 0 ? fork_sharing_cwd() : fork();
+    pid_t criu = plan->message->directory_fd > 0 ? fork_sharing_cwd() : fork();
     if (criu < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (criu == 0) {
-        const char *problem = guard_user_restore(&plan->user, USER_CRIU_TIMEOUT_MS);
-        if (problem == NULL && plan->caller_cgroup != NULL && join_cgroup(plan->caller_cgroup) != 0)
+        const RestartCaller *caller = plan->message->caller;
+        const char *problem = guard_user_restore(&plan->criu, USER_CRIU_TIMEOUT_MS);
+        if (problem == NULL && caller != NULL && join_cgroup(caller->cgroup) != 0)
             problem = "cannot join your cgroup";
         /* The cgroup determines the program's limits, its krg capabilities and its node set. */
-        if (problem == NULL && plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0)
+        if (problem == NULL && plan->message->cgroup != NULL && join_cgroup(plan->message->cgroup) != 0)
             problem = "cannot join the program's cgroup";
         umask(022);
         join_new_keyring();
@@ -341,7 +200,7 @@ static pid_t start_criu(const struct plan *plan, int *parent_end, int *log) {
         if (problem == NULL && place_streams(plan)) {
             if (log_ends[1] >= 0) dup2(log_ends[1], STDERR_FILENO);
             reset_signals();
-            swrk_exec(plan->criu, child_end);
+            swrk_exec(plan->command, child_end);
         }
         _exit(127);
     }
@@ -355,8 +214,9 @@ static pid_t start_criu(const struct plan *plan, int *parent_end, int *log) {
  * (fork_sharing_cwd), so the process that CRIU creates next starts there too.
  */
 static void enter_directory(const struct plan *plan) {
-    for (int i = 0; i < plan->root_opened_count; i++)
-        if (plan->root_opened[i].target_fd == plan->directory && fchdir(plan->root_opened[i].fd) != 0)
+    for (size_t i = 0; i < plan->message->n_root_opened; i++)
+        if (plan->message->root_opened[i]->fd == plan->message->directory_fd &&
+            fchdir(root_opened_fds[i]) != 0)
             warn("cannot enter the process's working directory: %m");
 }
 
@@ -364,13 +224,11 @@ static void enter_directory(const struct plan *plan) {
  * Drops root. From here on, the kernel checks every operation against the credentials of the program's user.
  */
 static void switch_to_program_user(const struct plan *plan) {
-    static struct user_credentials credentials;
-    if (!parse_user_credentials(plan->user.user, &credentials) || !switch_to_user(&credentials))
-        die(EXIT_REFUSED, "cannot switch to the user's credentials: %m");
+    if (!switch_to_user(plan->criu.user)) die(EXIT_REFUSED, "cannot switch to the user's credentials: %m");
     error_writer = NULL; /* no longer needed, and the allowlists forbid the writer's system calls */
 }
 
-static struct user_credentials stream_owner;
+static const struct user_credentials *stream_owner;
 
 /*
  * Writes a message with the credentials of the user who has supplied standard error. Root's write would
@@ -380,31 +238,32 @@ static struct user_credentials stream_owner;
 static void write_as_stream_owner(const char *message, bool is_fatal) {
     if (geteuid() != 0) return write_error_line(message);
     const pid_t child = is_fatal ? 0 : fork();
-    if (child == 0 && switch_to_user(&stream_owner)) write_error_line(message);
+    if (child == 0 && switch_to_user(stream_owner)) write_error_line(message);
     if (child == 0 && !is_fatal) _exit(0);
     while (child > 0 && waitpid(child, NULL, 0) < 0 && errno == EINTR) continue;
 }
 
 /* Replaces the standard streams with those of the requesting user. Returns false if the restart must end. */
 static bool use_caller_streams(const struct plan *plan) {
-    if (plan->user.user == NULL || plan->caller_cgroup == NULL ||
-        !parse_user_credentials(plan->user.user, &stream_owner))
-        return false;
+    if (plan->criu.user == NULL) return false;
+    stream_owner = plan->criu.user;
     error_writer = write_as_stream_owner;
-    return adopt_caller_streams((int)plan->caller);
+    return adopt_caller_streams(plan->caller);
 }
 
 /* Rolls back the program's files to the checkpoint, in a child process that runs as the program's user. */
 static bool roll_back_as_user(const struct plan *plan) {
-    if (plan->truncation_count + plan->rollback_count == 0 || plan->user.user == NULL) return true;
+    if (plan->message->n_truncations + plan->message->n_rollbacks == 0 || plan->criu.user == NULL)
+        return true;
     pid_t child = fork();
     if (child == 0) {
-        open_checkpoint_copies(plan->copies_dir, plan->rollbacks, plan->rollback_count);
-        if (plan->caller_cgroup != NULL && join_cgroup(plan->caller_cgroup) != 0)
-            die(EXIT_REFUSED, "cannot join %s: %m", plan->caller_cgroup);
+        const RestartCaller *caller = plan->message->caller;
+        open_checkpoint_copies(plan->message);
+        if (caller != NULL && join_cgroup(caller->cgroup) != 0)
+            die(EXIT_REFUSED, "cannot join %s: %m", caller->cgroup);
         switch_to_program_user(plan);
         confine_rollback();
-        _exit(roll_back_files(plan->truncations, plan->truncation_count) ? 0 : EXIT_REFUSED);
+        _exit(roll_back_files(plan->message) ? 0 : EXIT_REFUSED);
     }
     int status = -1;
     while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
@@ -421,7 +280,8 @@ static int await_criu(int socket, const struct plan *plan, long long start_ms) {
     struct pollfd poll_entry = {.fd = socket, .events = POLLIN};
     int ready;
     while ((ready = poll(&poll_entry, 1, start_ms == 0 ? -1 : REFRESH_INTERVAL_MS)) == 0)
-        if (now_ms() - start_ms >= START_DELAY_MS) show_restore_progress(plan->pid, now_ms() - start_ms);
+        if (now_ms() - start_ms >= START_DELAY_MS)
+            show_restore_progress(plan->message->pid, now_ms() - start_ms);
     show_status("");
     return ready;
 }
@@ -440,16 +300,13 @@ static bool is_restored(pid_t pid) {
     return false;
 }
 
-/* Resets the socket PID:DESCRIPTOR if the process belongs to the restore and has only its user's privileges.
- */
-static void reset_lost_socket(const struct plan *plan, const char *text) {
+/* Resets the socket if its process belongs to the restore and has only its user's privileges. */
+static void reset_lost_socket(const struct plan *plan, const LostSocket *lost) {
     struct process_handle process;
-    struct process_ref ref = {.uid = plan->user.is_root ? 0 : (uid_t)strtoul(plan->user.user, NULL, 10)};
-    int number;
-    if (sscanf(text, "%d:%d", &ref.pid, &number) != 2) return;
+    struct process_ref ref = {.pid = lost->pid, .uid = plan->criu.is_root ? 0 : plan->criu.user->uid};
     ref.start_ticks = read_start_ticks(ref.pid);
     if (!is_restored(ref.pid) || !open_process(&process, ref)) return;
-    int fd = copy_process_descriptor(&process, number);
+    int fd = copy_process_descriptor(&process, lost->fd);
     if (fd >= 0) reset_socket(fd);
     if (fd >= 0) close(fd);
     close_process(&process);
@@ -457,15 +314,18 @@ static void reset_lost_socket(const struct plan *plan, const char *text) {
 
 /* Performs the steps of the restore that need root. */
 static void finish_as_root(const struct plan *plan) {
-    for (int i = 0; i < plan->sched_attribute_count; i++)
-        if (is_restored(atoi(plan->sched_attributes[i]))) apply_sched_attributes(plan->sched_attributes[i]);
-    for (int i = 0; i < plan->lost_socket_count; i++) reset_lost_socket(plan, plan->lost_sockets[i]);
+    for (size_t i = 0; i < plan->message->n_scheduling; i++)
+        if (is_restored((pid_t)plan->message->scheduling[i]->tid))
+            apply_sched_attributes(plan->message->scheduling[i]);
+    for (size_t i = 0; i < plan->message->n_lost_sockets; i++)
+        reset_lost_socket(plan, plan->message->lost_sockets[i]);
 }
 
 /* Answers CRIU's notifications until the restore ends. Returns true if CRIU reports success. */
 static bool drive_criu(int socket, const struct criu_reader *reader, const struct plan *plan) {
     struct criu_response response;
-    long long start_ms = plan->report == 0 ? now_ms() : 0; /* a job's automatic restart has no reader */
+    /* A job's automatic restart has no reader for the progress. */
+    long long start_ms = plan->message->report_fd == 0 ? now_ms() : 0;
     bool is_paused = false;
     for (;;) {
         if (await_criu(reader->socket, plan, start_ms) < 0 && errno == EINTR) continue;
@@ -479,13 +339,13 @@ static bool drive_criu(int socket, const struct criu_reader *reader, const struc
          */
         if (strcmp(response.stage, "post-restore") == 0) {
             start_ms = 0; /* the terminal is about to become the program's */
-            if (is_paused || !is_restored((pid_t)plan->pid)) return false;
+            if (is_paused || !is_restored(plan->message->pid)) return false;
             is_paused = true;
             if (!roll_back_as_user(plan)) return false;
             finish_as_root(plan);
-            give_terminal_to((pid_t)plan->pid);
+            give_terminal_to(plan->message->pid);
             /* Leave the program's directory, or CRIU, which shares our cwd, writes its statistics there. */
-            if (plan->directory > 0 && chdir("/") != 0)
+            if (plan->message->directory_fd > 0 && chdir("/") != 0)
                 warn("cannot leave the process's working directory: %m");
         }
         swrk_ack_notify(socket, true);
@@ -493,13 +353,13 @@ static bool drive_criu(int socket, const struct criu_reader *reader, const struc
 }
 
 /*
- * Sets pid_max unless `limit` is 0. A process that was forked on another node has a PID from that node's
- * range, which may exceed this node's pid_max. CRIU running as a user may not raise the limit.
+ * Sets pid_max. A process that was forked on another node has a PID from that node's range, which may exceed
+ * this node's pid_max. CRIU running as a user may not raise the limit.
  */
 static void set_pid_max(long limit) {
     char text[24];
     snprintf(text, sizeof text, "%ld", limit);
-    if (limit > 0 && write_text("/proc/sys/kernel/pid_max", text) != 0) warn("cannot set pid_max: %m");
+    if (write_text("/proc/sys/kernel/pid_max", text) != 0) warn("cannot set pid_max: %m");
 }
 
 static void restore(const struct plan *plan) {
@@ -508,24 +368,25 @@ static void restore(const struct plan *plan) {
     struct winsize size;
     int terminal = find_terminal_fd();
     bool has_size = terminal >= 0 && ioctl(terminal, TIOCGWINSZ, &size) == 0;
-    set_pid_max(plan->pid_limit);
+    const PidMax *pid_max = plan->message->pid_max;
+    if (pid_max != NULL) set_pid_max(pid_max->raised);
     pid_t criu = start_criu(plan, &socket, &log);
     const struct criu_reader reader = start_criu_reader(socket);
-    bool is_running =
-        swrk_send(socket, plan->request, plan->request_size) && drive_criu(socket, &reader, plan);
+    const ProtobufCBinaryData *request = &plan->message->criu_request;
+    bool is_running = swrk_send(socket, request->data, request->len) && drive_criu(socket, &reader, plan);
     stop_criu_reader(&reader);
     close(socket);
     if (is_running) kill(criu, SIGKILL); /* CRIU's work is done, and its capability must not outlast it */
     while (waitpid(criu, NULL, 0) < 0 && errno == EINTR) continue;
-    set_pid_max(plan->normal_pid_limit);
+    if (pid_max != NULL) set_pid_max(pid_max->normal);
     /* CRIU has set the window size of the checkpoint, so put the terminal's actual size back. */
     if (has_size) ioctl(terminal, TIOCSWINSZ, &size);
-    snprintf(path, sizeof path, "%s/restore.log", plan->images);
-    if (plan->user.is_root) log = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    snprintf(path, sizeof path, "%s/restore.log", plan->criu.images_dir);
+    if (plan->criu.is_root) log = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (!is_running) read_criu_error(log, error);
     if (log >= 0) close(log);
-    remove_images(plan->images);
-    if (!is_running) die(EXIT_REFUSED, "cannot restart process %ld: %s", plan->pid, error);
+    remove_images(plan->criu.images_dir);
+    if (!is_running) die(EXIT_REFUSED, "cannot restart process %d: %s", plan->message->pid, error);
 }
 
 /*
@@ -535,24 +396,24 @@ static void restore(const struct plan *plan) {
 static void mark_restored(const struct plan *plan) {
     char text[24];
     if (plan->mark == NULL) return;
-    snprintf(text, sizeof text, "%lld", read_start_ticks((pid_t)plan->pid));
+    snprintf(text, sizeof text, "%lld", read_start_ticks(plan->message->pid));
     if (symlink(text, plan->mark) != 0) warn("cannot create %s: %m", plan->mark);
 }
 
 static void begin_report(const struct plan *plan) {
-    if (plan->report == 0) return;
-    error_fd = (int)plan->report;
+    if (plan->message->report_fd == 0) return;
+    error_fd = plan->message->report_fd;
     fcntl(error_fd, F_SETFD, FD_CLOEXEC);
 }
 
 /*
- * Reports success on the `report` descriptor. Its reader may be gone, so the resulting SIGPIPE is discarded
- * instead of being forwarded to the program.
+ * Reports success on `report_fd`. Its reader may be gone, so the resulting SIGPIPE is discarded instead of
+ * being forwarded to the program.
  */
 static void end_report(const struct plan *plan) {
     const struct timespec no_wait = {0};
     sigset_t sigpipe_set;
-    if (plan->report == 0) return;
+    if (plan->message->report_fd == 0) return;
     dprintf(error_fd, "ok\n");
     close(error_fd);
     sigemptyset(&sigpipe_set);
@@ -568,13 +429,12 @@ static void exit_like_shell(int status) {
 }
 
 int main(int argc, char **argv) {
-    static struct plan plan;
     program_name = "restart";
     if (argc == 4 && strcmp(argv[1], "ask") == 0) {
         open_missing_streams();
         restart_via_agent(argv[2], argv[3]);
     }
-    read_plan(&plan, argv + 1);
+    struct plan plan = read_plan(argc, argv);
     begin_report(&plan);
     /*
      * The agent waits for EOF on the original standard output. Keep a copy open until the images have been
@@ -582,13 +442,13 @@ int main(int argc, char **argv) {
      */
     int agent = plan.caller > 0 ? fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STANDARD_STREAMS) : -1;
     if (plan.caller > 0 && !use_caller_streams(&plan)) {
-        remove_images(plan.images);
+        remove_images(plan.criu.images_dir);
         return EXIT_REFUSED;
     }
     open_missing_streams();
     /* A job's streams and session are already its own (krg-job-streams). */
-    if (!plan.user.is_root && plan.caller == 0 && plan.report == 0)
-        plan.caller = fork_behind_relay((uid_t)strtoul(plan.user.user, NULL, 10));
+    if (!plan.criu.is_root && plan.caller == 0 && plan.message->report_fd == 0)
+        plan.caller = fork_behind_relay(plan.criu.user->uid);
     check_terminal(&plan);
     open_files(&plan);
     block_forwarded_signals();
@@ -599,7 +459,7 @@ int main(int argc, char **argv) {
     end_report(&plan);
     if (plan.caller > 0) switch_to_program_user(&plan);
     /* A filter would keep the process tree of root's own `restart` command from migrating. */
-    if (plan.caller > 0 || plan.report > 0) confine_proxy();
-    if (plan.caller > 0) proxy_for_caller((pid_t)plan.pid, (int)plan.caller);
-    proxy_child_as_reaper((pid_t)plan.pid, plan.report > 0 ? exit_like_shell : NULL);
+    if (plan.caller > 0 || plan.message->report_fd > 0) confine_proxy();
+    if (plan.caller > 0) proxy_for_caller(plan.message->pid, plan.caller);
+    proxy_child_as_reaper(plan.message->pid, plan.message->report_fd > 0 ? exit_like_shell : NULL);
 }

@@ -1,30 +1,39 @@
 /* Internal interfaces of krg-restart, which restores a program from a checkpoint. See main.c. */
 #pragma once
 #include "lib/child-proxy.h"
+#include "lib/control.h"
+#include "lib/user-credentials.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
+struct plan {
+    const RestartPlan *message; /* with the paths of the --file options filled in */
+    struct criu_context criu;
+    char **command;   /* CRIU's command line */
+    const char *mark; /* for mark_restored() in main.c; may be NULL */
+    int caller;       /* connection to the client (caller.c); 0 if there is no client */
+};
+
+/* plan.c: decodes and checks the command line. Exits with status 2 if the command line is invalid. */
+struct plan read_plan(int argc, char **argv);
+
 /* roll-back-files.c: rollback of the files that the program had open for writing at the checkpoint. */
 enum { MAX_ROLLBACK_FILES = 64 };
 
-/*
- * Opens the checkpoint's copies of the files, which are in a directory that belongs to root. Each text is
- * "SINCE:FILE", in the order of the copies. A change after SINCE (milliseconds since the Unix epoch) is
- * another process's. Exits on failure.
- */
-void open_checkpoint_copies(const char *directory, const char *const *texts, int text_count);
+/* Opens the checkpoint's copies of the files, which are in a directory that belongs to root. Exits on
+ * failure. */
+void open_checkpoint_copies(const RestartPlan *plan);
 
 /*
  * Restores the files from their copies and truncates the appended files, with the credentials of this
- * process. Each truncation is "INODE:SIZE:SINCE:FILE"; see lib/truncate-file.h. Overwritten contents are
- * first saved in a backup next to the file, and each backup is reported.
+ * process. Overwritten contents are first saved in a backup next to the file, and each backup is reported.
  *
  * Changes no file if any file is locked, or if a file that needs a change is writable by other users or may
  * hold another process's work. Prints the reason and returns false unless the rollback is complete.
  */
-bool roll_back_files(const char *const *truncations, int truncation_count);
+bool roll_back_files(const RestartPlan *plan);
 
 /*
  * caller.c: the client that an ordinary user runs, and the root process that the agent starts for that

@@ -36,15 +36,13 @@ struct file {
 static struct file files[MAX_FILES];
 static int count;
 
-void open_checkpoint_copies(const char *directory, const char *const *texts, int text_count) {
-    for (count = 0; count < text_count; count++) {
+void open_checkpoint_copies(const RestartPlan *plan) {
+    for (count = 0; count < (int)plan->n_rollbacks; count++) {
         char copy[PATH_MAX];
         struct file *file = &files[count];
-        int used = 0;
-        if (sscanf(texts[count], "%lld:%n", &file->since_ms, &used) != 1 || used == 0)
-            die(EXIT_USAGE, "rollback=%s: expected SINCE:FILE", texts[count]);
-        file->path = texts[count] + used;
-        snprintf(copy, sizeof copy, "%s/open-%d", directory, count);
+        file->path = plan->rollbacks[count]->path;
+        file->since_ms = plan->rollbacks[count]->since_ms;
+        snprintf(copy, sizeof copy, "%s/open-%d", plan->copies, count);
         file->checkpoint_fd = open(copy, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
         if (file->checkpoint_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", copy);
     }
@@ -221,16 +219,13 @@ static bool reserve_space(const struct file *file) {
     return fail("cannot reserve space to roll back %s: %m", file->path);
 }
 
-static bool truncate_files(const char *const *texts, int text_count, bool is_dry_run) {
-    for (int i = 0; i < text_count; i++) {
-        unsigned long long inode;
-        long long size, since_ms;
-        int used = 0;
-        if (sscanf(texts[i], "%llu:%lld:%lld:%n", &inode, &size, &since_ms, &used) != 3 || used == 0)
-            return fail("truncate=%s: expected INODE:SIZE:SINCE:FILE", texts[i]);
-        if (!is_dry_run) back_up_tail(texts[i] + used, size);
-        const char *reason = truncate_if_unchanged(texts[i] + used, inode, size, since_ms, is_dry_run);
-        if (reason != NULL) return fail("%s: %s", texts[i] + used, reason);
+static bool truncate_files(const RestartPlan *plan, bool is_dry_run) {
+    for (size_t i = 0; i < plan->n_truncations; i++) {
+        const FileTruncation *file = plan->truncations[i];
+        if (!is_dry_run) back_up_tail(file->path, file->size_bytes);
+        const char *reason =
+            truncate_if_unchanged(file->path, file->inode, file->size_bytes, file->since_ms, is_dry_run);
+        if (reason != NULL) return fail("%s: %s", file->path, reason);
     }
     return true;
 }
@@ -260,13 +255,12 @@ static bool restore_contents(void) {
     return true;
 }
 
-bool roll_back_files(const char *const *truncations, int truncation_count) {
+bool roll_back_files(const RestartPlan *plan) {
     clear_failure();
-    bool is_prepared = truncate_files(truncations, truncation_count, true) && prepare_rollback();
+    bool is_prepared = truncate_files(plan, true) && prepare_rollback();
     for (struct file *file = files; !is_prepared && file < files + count; file++)
         if (file->backup_path != NULL) unlink(file->backup_path);
-    if (is_prepared && restore_contents() && truncate_files(truncations, truncation_count, false))
-        return true;
+    if (is_prepared && restore_contents() && truncate_files(plan, false)) return true;
     warn("no rollback: %s", failure()); /* agent/checkpoint/jobs/auto-restart.ts looks for this prefix */
     return false;
 }

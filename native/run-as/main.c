@@ -15,7 +15,6 @@
 #include "lib/exec-command.h"
 #include "lib/launch-spec.h"
 #include "lib/linux-calls.h"
-#include "lib/text-files.h"
 #include "run-as/agent-sockets.h"
 
 #include <stdlib.h>
@@ -31,14 +30,6 @@ static void enter_cgroup(const RunAs *request) {
         if (i + 1 == request->n_cgroups) die(EXIT_REFUSED, "cannot join the cgroup: %m");
 }
 
-static const RunAs *decode_request(const char *hex) {
-    const size_t size = strlen(hex) / 2;
-    unsigned char *bytes = malloc(size);
-    if (bytes == NULL || !parse_hex(hex, bytes, size)) die(EXIT_USAGE, "the request is not hexadecimal");
-    const struct frame frame = {.payload = bytes, .size = size};
-    return UNPACK_OR_DIE(run_as, &frame);
-}
-
 static void unwrap_environment(void) {
     static const char PREFIX[] = "KRG_ENV_"; /* must match agent/migration/tasks/task-credentials.ts */
     char **next = environ;
@@ -50,7 +41,7 @@ static void unwrap_environment(void) {
 int main(int argc, char **argv) {
     program_name = "krg-run-as";
     if (argc < 3) die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
-    const RunAs *request = decode_request(argv[1]);
+    const RunAs *request = UNPACK_ARGUMENTS(run_as, argv + 1, 1);
     for (int fd = STDOUT_FILENO; fd < FIRST_UNUSED_FD; fd++) disable_fd_passing_to_parent(fd);
     enter_cgroup(request);
     ignore_signals(0);

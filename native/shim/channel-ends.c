@@ -64,11 +64,10 @@ static int make_end(struct ends *ends, struct channel *channel, const struct pla
 }
 
 static bool open_files(struct ends *ends, const struct plan *plan) {
-    for (int i = 0; i < plan->root_opened_count; i++) {
-        int target_fd = -1,
-            fd = reopen_root_opened(plan->root_opened[i], plan->criu.sandbox_holder, &target_fd);
+    for (size_t i = 0; i < plan->root_opened_count; i++) {
+        int fd = reopen_root_opened(plan->root_opened[i], plan->criu.sandbox_holder);
         if (fd < 0) return false;
-        ends->guest_ends[ends->count++] = (struct guest_end){.fd = fd, .target_fd = target_fd};
+        ends->guest_ends[ends->count++] = (struct guest_end){.fd = fd, .target_fd = plan->root_opened[i]->fd};
     }
     return true;
 }

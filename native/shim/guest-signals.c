@@ -83,8 +83,7 @@ static uid_t authority_for(const struct plan *plan, const struct delivered_signa
     if (plan->criu.is_root || delivered->number == SIGCONT) return 0;
     if ((is_keyboard_signal(delivered) || is_hangup) && has_terminal(plan)) return 0;
     if (plan->mapped_uid != 0) return plan->mapped_uid;
-    return plan->is_launch ? plan->privileged->credentials->uids->real
-                           : (uid_t)strtoul(plan->criu.user, NULL, 10);
+    return plan->is_launch ? plan->privileged->credentials->uids->real : plan->criu.user->uid;
 }
 
 static void deliver_to_pidfd(int pidfd, const struct user_signal *signal,

@@ -98,8 +98,8 @@ static void finish_restore(struct shim *shim) {
     watch_restored_root((pid_t)plan->root, root_pidfd, is_guest_process(plan, plan->root));
     follow_root_group((pid_t)plan->root);
     read_process_owner(plan->root, &monitor.root_user, &(gid_t){0});
-    for (int i = 0; i < plan->sched_attribute_count; i++)
-        if (is_guest_process(plan, (uint32_t)atoi(plan->sched_attributes[i])))
+    for (size_t i = 0; i < plan->sched_attribute_count; i++)
+        if (is_guest_process(plan, plan->sched_attributes[i]->tid))
             apply_sched_attributes(plan->sched_attributes[i]);
     adopt_guest_files(plan, &shim->relay.streams);
     chown_ends(&shim->ends, &shim->relay.streams, plan->root);

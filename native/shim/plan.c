@@ -19,12 +19,6 @@ static bool fits(size_t count, int limit, const char *what) {
     return count <= (size_t)limit || fail("the process tree has more than %d %s", limit, what);
 }
 
-static bool copy_strings(char **into, int *into_count, char *const *strings, size_t count) {
-    for (size_t i = 0; i < count; i++) into[i] = strings[i];
-    *into_count = (int)count;
-    return true;
-}
-
 static struct winsize to_winsize(const WindowSize *size) {
     return (struct winsize){(unsigned short)size->rows, (unsigned short)size->columns,
                             (unsigned short)size->x_pixels, (unsigned short)size->y_pixels};
@@ -76,16 +70,12 @@ static bool copy_relations(struct pty_relation *into, int *into_count, PtyRelati
 }
 
 static bool read_criu_plan(struct plan *plan, const CriuPlan *criu) {
-    set_criu_owner(&plan->criu, criu->user);
-    plan->criu.images_dir = criu->images;
-    plan->criu.clock_offsets = criu->clocks;
-    plan->criu.hard_limits = criu->limits;
-    plan->criu.login_uid = criu->login;
-    plan->criu.seccomp_filter = criu->filter;
     plan->log = criu->log;
     plan->preload = criu->preload;
     if (criu->n_args == 0 || criu->n_args > MAX_ARGUMENTS) return fail("PLAN: invalid command line for CRIU");
-    return copy_strings(plan->arguments, &plan->argument_count, criu->args, criu->n_args);
+    memcpy(plan->arguments, criu->args, criu->n_args * sizeof *criu->args);
+    plan->argument_count = (int)criu->n_args;
+    return read_criu_context(&plan->criu, criu);
 }
 
 bool read_plan(const struct frame *frame, struct plan *plan) {
@@ -100,6 +90,8 @@ bool read_plan(const struct frame *frame, struct plan *plan) {
     plan->cgroup = from->cgroup;
     plan->notify_filter = from->notify_filter;
     plan->detached = from->detached;
+    plan->root_opened = from->root_opened;
+    plan->root_opened_count = from->n_root_opened;
     plan->directory = from->directory_fd;
     if ((from->session != 0 && !is_valid_pid(from->session)) ||
         (from->group != 0 && !is_valid_pid(from->group)))
@@ -119,8 +111,6 @@ bool read_plan(const struct frame *frame, struct plan *plan) {
            copy_relations(plan->master_holders, &plan->master_holder_count, from->master_holders,
                           from->n_master_holders) &&
            fits(from->n_root_opened, MAX_ROOT_OPENED, "open files that its user cannot open on the target") &&
-           copy_strings(plan->root_opened, &plan->root_opened_count, from->root_opened,
-                        from->n_root_opened) &&
            (plan->is_launch || read_criu_plan(plan, from->criu));
 }
 
@@ -150,7 +140,8 @@ bool read_start(const struct frame *frame, struct plan *plan) {
             if (plan->internal_ptys[j].index == from->pty_sizes[i]->index)
                 plan->internal_ptys[j].size = to_winsize(from->pty_sizes[i]->size);
     plan->privileged = from->privileged;
-    copy_strings(plan->sched_attributes, &plan->sched_attribute_count, from->scheduling, from->n_scheduling);
+    plan->sched_attributes = from->scheduling;
+    plan->sched_attribute_count = from->n_scheduling;
     plan->sockets = from->sockets;
     plan->socket_count = from->n_sockets;
     plan->request = from->criu_request.data;

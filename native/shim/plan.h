@@ -78,8 +78,8 @@ struct plan {
     struct pty_relation master_holders[MAX_MASTER_HOLDERS]; /* the processes that have each master open */
     int master_holder_count;
     /* files that the guest's user may not open (lib/root-opened-file.h) */
-    char *root_opened[MAX_ROOT_OPENED];
-    int root_opened_count;
+    ReopenedFile **root_opened;
+    size_t root_opened_count;
     /* The descriptor number of the root-opened working directory; 0 if the user may enter the directory. */
     long directory;
     /* The session that the guest shares with other trees, and its group in that session; 0: none. */
@@ -95,8 +95,8 @@ struct plan {
     ChannelSocket **sockets;
     size_t socket_count;
     /* The threads' scheduling attributes, where only root can set them; see apply_sched_attributes(). */
-    char *sched_attributes[MAX_SCHED_ATTRIBUTES];
-    int sched_attribute_count;
+    PrivilegedScheduling **sched_attributes;
+    size_t sched_attribute_count;
     unsigned char *request; /* the serialized RPC request for CRIU */
     size_t request_size;
     const PrivilegedState *privileged; /* for a remote exec */

@@ -54,21 +54,18 @@ _Noreturn static void hold_masters(struct internal_ptys *ptys, const struct user
 }
 
 bool prepare_user_criu(const struct plan *plan, const struct ends *ends, struct internal_ptys *ptys) {
-    static struct user_credentials credentials;
     char path[32];
-    if (!parse_user_credentials(plan->criu.user, &credentials))
-        return fail("user=%s: invalid credentials", plan->criu.user);
     release_terminal(plan, ends);
     if (ptys->count == 0) return true;
     for (int i = 0; i < ptys->count; i++) {
         int unlocked = 0;
         snprintf(path, sizeof path, "/dev/pts/%d", plan->internal_ptys[i].index);
         ioctl(ptys->masters[i], TIOCSPTLCK, &unlocked);
-        if (chown(path, credentials.uid, (gid_t)-1) != 0)
+        if (chown(path, plan->criu.user->uid, (gid_t)-1) != 0)
             return fail("cannot change the owner of %s: %s", path, strerror(errno));
     }
     ptys->holder = fork();
-    if (ptys->holder == 0) hold_masters(ptys, &credentials);
+    if (ptys->holder == 0) hold_masters(ptys, plan->criu.user);
     return ptys->holder > 0 || fail("cannot fork: %s", strerror(errno));
 }
 
@@ -97,8 +94,6 @@ static void export_userfaultfd(void) {
 }
 
 void grant_to_user_criu(const struct plan *plan, const struct ends *ends) {
-    static struct user_credentials credentials;
-    if (!parse_user_credentials(plan->criu.user, &credentials)) return;
-    chown_guest_ends(plan, ends, &credentials);
+    chown_guest_ends(plan, ends, plan->criu.user);
     export_userfaultfd();
 }

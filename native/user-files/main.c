@@ -47,7 +47,7 @@ static void run_command(const char *name, const struct frame *frame) {
     else if (IS("disconnect")) disconnect_sockets(REQUEST(expected_descriptors));
     else if (IS("connect")) reconnect_sockets(REQUEST(socket_reconnection));
     else if (IS("options")) set_socket_options(REQUEST(socket_settings));
-    else if (IS("truncate")) truncate_file(REQUEST(file_truncation));
+    else if (IS("truncate")) truncate_file(REQUEST(truncate_request));
     else if (IS("backup")) back_up_files(REQUEST(file_backup));
     else if (IS("snapshot")) snapshot_files(REQUEST(sized_files));
     else if (IS("recreate")) recreate_files(REQUEST(file_recreation));

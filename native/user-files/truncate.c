@@ -35,7 +35,7 @@ void drop_to_user(const User *user) {
     confine_command(USER_FILES);
 }
 
-void truncate_file(const FileTruncation *request) {
+void truncate_file(const TruncateRequest *request) {
     const off_t size = request->size_bytes > INT64_MAX ? INT64_MAX : (off_t)request->size_bytes;
     drop_to_user(request->user);
     const char *reason = truncate_if_unchanged(request->path, request->inode, size, 0, false);

@@ -98,7 +98,7 @@ void reconnect_sockets(const SocketReconnection *request);
 void set_socket_options(const SocketSettings *request);
 
 /* Truncates a file with the user's credentials. */
-void truncate_file(const FileTruncation *request);
+void truncate_file(const TruncateRequest *request);
 
 /* What a confined command can still do. */
 enum command_profile {

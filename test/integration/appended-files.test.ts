@@ -23,7 +23,7 @@ import { imageOf } from '../../agent/platform/criu/image-format';
 import { readAppendedLengths } from '../../agent/migration/home/appended-files';
 import {
   completeAppendedFiles,
-  truncationArguments,
+  planTruncations,
   findAppendedFiles,
   findAppendedFilesRemote,
   type AppendedFile,
@@ -34,7 +34,8 @@ import { CheckpointSource } from '../../agent/migration/home/checkpoint-source';
 import { isBackupName } from '../../agent/migration/common/open-file-backups';
 import { manifestOf } from '../helpers/tree-manifest';
 import { storeManifest } from '../../agent/migration/common/tree-manifest';
-import type { FileBackup, FileFlush } from '../../agent/platform/native/control';
+import type { FileBackup, FileFlush, FileTruncation } from '../../agent/platform/native/control';
+import { restartArguments } from '../../agent/platform/native/restart-arguments';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { identifyFiles } from '../../agent/migration/preflight/file-identity';
 import { ok, type FileIdentity } from '../../proto';
@@ -42,6 +43,7 @@ import { ok, type FileIdentity } from '../../proto';
 jest.mock('../../agent/checkpoint/jobs/accounts', () => ({
   revalidateCredentials: (_directory: string, user: unknown) => Promise.resolve({ ok: true, value: user }),
 }));
+jest.mock('../../agent/platform/native/restart-arguments', () => ({ restartArguments: jest.fn(() => []) }));
 
 const WRITE_FLAGS = 0o1; // O_WRONLY
 const READ_WRITE_FLAGS = 0o2; // O_RDWR
@@ -136,7 +138,9 @@ test('truncates files served by homefs, but no hidden file, not even through a s
 test("keeps data appended after the home node's reboot, which the remote job cannot have written", async () => {
   const found = await findAppendedFilesRemote(await createContext(['log'], [], 1), 7, images);
   const { ino } = statSync(tempPath('log'));
-  expect(truncationArguments(found, 5000)).toEqual([`truncate=${ino}:4:5000:${tempPath('log')}`]);
+  expect(planTruncations(found, 5000)).toEqual([
+    { inode: ino, sizeBytes: 4, sinceMs: 5000, path: tempPath('log') },
+  ]);
 });
 
 test.each([
@@ -178,8 +182,12 @@ describe('a restart after the home node has failed', () => {
     const { ino: inode, size: sizeBytes } = statSync(tempPath(name));
     return { path: tempPath(name), inode, sizeBytes, isShared: false, wasRemote: false };
   };
-  const truncationOf = (name: string, size: number): string =>
-    `truncate=${scan(name).inode}:${size}:5000:${tempPath(name)}`;
+  const truncationOf = (name: string, sizeBytes: number): FileTruncation => ({
+    inode: scan(name).inode,
+    sizeBytes,
+    sinceMs: 5000,
+    path: tempPath(name),
+  });
 
   /** Takes a checkpoint of a job that has the files in `names` open. */
   async function checkpoint(names: string[], flags = APPEND_FLAGS, position = 0): Promise<void> {
@@ -195,19 +203,21 @@ describe('a restart after the home node has failed', () => {
     await copies.addToCheckpoint();
   }
 
-  /** Returns the truncations that krg-restart is given, or the refusal. */
+  /** Returns the truncations that krg-restart is given, or else the notes for the user, or the refusal. */
   async function restart(appended: readonly AppendedFile[], keepsFiles = false): Promise<unknown> {
-    const holder = '#!/bin/sh\nprintf "%s\\n" "$@" | grep ^truncate= >&3\necho ok >&3\n';
+    const holder = '#!/bin/sh\necho ok >&3\n';
     writeFileSync(tempPath('krg-job-streams'), holder, { mode: 0o755 });
     const agent = { config: { paths: { run: tempDir } }, nativeDirectory: tempDir, files, table };
     const result = await restartJob(
       agent as never,
-      { prepare: () => Promise.resolve(ok({ images: tempPath('copy/images'), args: [] })) },
+      { prepare: () => Promise.resolve(ok({ images: tempPath('copy/images'), plan: {} as never })) },
       { manifest: { pid: 7, uid: 0, user, channels: [], members: [] }, directory: images } as never,
       { appended, listOtherJobsFiles: () => Promise.resolve([]), diedByMs: 5000, keepsFiles },
       { id: 'job' },
     );
-    return result.ok ? result.value : result.error;
+    if (!result.ok) return result.error;
+    const { truncations = [] } = jest.mocked(restartArguments).mock.lastCall?.[0] ?? {};
+    return truncations.length > 0 ? truncations : result.value;
   }
 
   test('uses the size and inode of an appended file during the freeze, not those of the earlier scan', async () => {
@@ -230,12 +240,12 @@ describe('a restart after the home node has failed', () => {
     const scanned = [scan('log'), scan('thesis')];
     appendFileSync(tempPath('log'), ' and more');
     await checkpoint(['log']);
-    expect(await restart(scanned)).toBe(truncationOf('log', 18));
+    expect(await restart(scanned)).toEqual([truncationOf('log', 18)]);
   });
 
   test('ignores an offset beyond the end of a log that was emptied before the checkpoint', async () => {
     await checkpoint(['log'], APPEND_FLAGS, 100);
-    expect(await restart([scan('log')])).toBe(truncationOf('log', 9));
+    expect(await restart([scan('log')])).toEqual([truncationOf('log', 9)]);
   });
 
   const waitFor = (text: string): unknown =>
@@ -348,7 +358,7 @@ describe('a restart after the home node has failed', () => {
     expect(await restart(listed)).toEqual(waitFor('more than 256 files'));
     expect(await restart(listed, true)).toBe('no file was rolled back');
     await createContext(names.slice(0, 256), [], 1);
-    expect(await restart(listed)).toContain(truncationOf('part255', 4));
+    expect(await restart(listed)).toContainEqual(truncationOf('part255', 4));
   });
 
   test('lists an appended file that follows many descriptors of other output files', async () => {

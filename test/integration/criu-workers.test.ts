@@ -152,7 +152,7 @@ async function startShim(
       criu: {
         log: join(scratch.path, 'log'),
         args: [writeFakeCriu(`shim-${generation}`, script)],
-        user: 'root',
+        isRoot: true,
         ...criu,
       },
     }),
@@ -264,9 +264,26 @@ test('krg-shim leaves root as the owner of a root-opened file, whatever its desc
     {
       channels: Array.from({ length: 20 }, (_, id) => ({ id, kind: 'pipe', direction: 'in', fd: 200 + id })),
       // With 20 pipe channels open, a pipe occupies one of these descriptor numbers in the shim.
-      rootOpened: [30, 31].map((fd) => `${fd}:1:0:${found?.dev}:${found?.uniqueId}:${log}`),
+      rootOpened: [30, 31].map((fd) => ({
+        fd,
+        flags: 1,
+        offset: 0,
+        dev: found?.dev ?? 0,
+        uniqueId: found?.uniqueId ?? '',
+        path: log,
+      })),
     },
-    { user: '1000:1000:0:', clocks: '0:0', limits: Array(16).fill(-1).join(','), images: scratch.path },
+    {
+      isRoot: false,
+      user: {
+        ids: { uid: 1000, gid: 1000 },
+        bounding: 0,
+        monotonicOffsetUs: 0,
+        boottimeOffsetUs: 0,
+        hardLimits: Array<number>(16).fill(-1),
+      },
+      images: scratch.path,
+    },
   );
   const failed = shim.expect([FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);

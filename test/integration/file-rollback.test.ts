@@ -19,7 +19,9 @@ beforeAll(() => {
     'native/lib/errors.c',
     'native/lib/file-btime.c',
   ];
-  execFileSync('gcc', ['-D_GNU_SOURCE', '-I', 'native', '-o', program, ...sources], { cwd: REPO_ROOT });
+  execFileSync('gcc', ['-D_GNU_SOURCE', '-Inative', '-Inative/build', '-o', program, ...sources], {
+    cwd: REPO_ROOT,
+  });
 });
 afterAll(() => scratch.remove());
 
@@ -34,7 +36,7 @@ function runScript(script: string, cwd = mkdtempSync(join(scratch.path, 'disk-')
     mount -t tmpfs -o size=256k disk "$PWD"; cd "$PWD"; umask 022
     mkdir copies; echo then > copies/open-0; echo now > base
     sleep 0.05; since=$(date +%s%3N); sleep 0.05
-    back() { "$@" ${program} copies \${since}:$PWD/base $truncation; head -c 4 base; }
+    back() { "$@" ${program} copies \${since} $PWD/base $truncation; head -c 4 base; }
     locked() { python3 -c 'import fcntl, subprocess, sys; fcntl.lockf(file := open("base", "r+"), fcntl.LOCK_EX); subprocess.run(sys.argv[1:])' "$@"; }`;
   return spawnSync('unshare', ['-m', 'bash', '-c', `exec 2>&1\n${prelude}\n${script}`], {
     cwd,
@@ -58,7 +60,7 @@ test.each([
   ],
   [
     'goes with an appended file that another process has changed',
-    'echo 12345 > log; truncation=0:2:$since:$PWD/log; back',
+    'echo 12345 > log; truncation="2 $since $PWD/log"; back',
     '.*/log: the file may hold the work of another process',
   ],
   [
@@ -78,17 +80,17 @@ test.each([
 
 test('truncates no appended file if another file cannot be rolled back', () => {
   expect(
-    runScript('echo 12345 > log; truncation=0:2:0:$PWD/log; back locked > /dev/null 2>&1; cat log'),
+    runScript('echo 12345 > log; truncation="2 0 $PWD/log"; back locked > /dev/null 2>&1; cat log'),
   ).toBe('12345\n');
 });
 
 test('keeps the data that it truncates from an appended file, which another process may have written', () => {
-  const script = 'printf "old\\njob\\nother\\n" > log; truncation=0:4:0:$PWD/log; back > /dev/null 2>&1';
+  const script = 'printf "old\\njob\\nother\\n" > log; truncation="4 0 $PWD/log"; back > /dev/null 2>&1';
   expect(runScript(`${script}; cat log; echo; cat .krg-*-log`)).toBe('old\n\njob\nother\n');
 });
 
 test('truncates an appended file with a warning if the backup does not fit on the disk', () => {
-  const script = 'yes | head -c 160k > log; truncation=0:2:0:$PWD/log; back';
+  const script = 'yes | head -c 160k > log; truncation="2 0 $PWD/log"; back';
   expect(runScript(`${script}; cat log; ls -A | grep -c log`)).toMatch(
     /log gets no backup: cannot back up .*\ntheny\n1\n$/,
   );

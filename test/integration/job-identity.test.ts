@@ -128,7 +128,7 @@ test.each([
   async (_title, id, found) => {
     const program = join(scratch.path, 'krg-restart');
     symlinkSync('/bin/sh', program);
-    const mark = `mark=${restoreMarkPath(scratch.path, { ...PENDING, id })}`;
+    const mark = `--mark=${restoreMarkPath(scratch.path, { ...PENDING, id })}`;
     const restorer = spawn(program, ['-c', "sh -c 'echo $$; read line'; :", mark]);
     try {
       const pid = Number(String(await once(restorer.stdout, 'data')));
@@ -152,7 +152,7 @@ request = struct.pack("12QIi", *layout, ctypes.addressof(vector), 48, -1)
 prctl(15, b"krg-restart") # PR_SET_NAME
 print(prctl(35, 14, request, len(request), 0), flush=True) # PR_SET_MM_MAP
 sys.stdin.read()`;
-  const mark = `mark=${restoreMarkPath(scratch.path, PENDING)}`;
+  const mark = `--mark=${restoreMarkPath(scratch.path, PENDING)}`;
   const child = spawn('/usr/bin/python3', ['-c', imposter, mark], { uid: BOB, gid: BOB, cwd: '/' });
   try {
     expect(String(await once(child.stdout, 'data')).trim()).toBe('0');

@@ -36,7 +36,8 @@ afterAll(() => scratch.remove());
 async function restartJobOf(uid: number, output: string): Promise<void> {
   const agent = { config: { paths: { run: scratch.path } }, nativeDirectory: scratch.path };
   const images = join(scratch.path, 'copy/images');
-  const restarts = { prepare: () => Promise.resolve(ok({ images, args: [output] })) };
+  const plan = { pid: PID, criu: { isRoot: true }, criuRequest: Buffer.of(), command: [output] };
+  const restarts = { prepare: () => Promise.resolve(ok({ images, plan })) };
   const manifest = { pid: PID, uid, user: { uid }, channels: [{ fd: 1, kind: 'pipe', direction: 'out' }] };
   const files = {
     appended: [],

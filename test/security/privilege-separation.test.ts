@@ -18,6 +18,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { decodeControl, encodeControl } from '../../agent/platform/native/control';
+import { restartArguments } from '../../agent/platform/native/restart-arguments';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
@@ -125,6 +126,12 @@ describe('krg-precopy', () => {
     ));
 });
 
+function restartAsRoot(images: string, command: readonly string[], cgroup?: string): Promise<unknown> {
+  const criu = { isRoot: true, images, preload: `${NATIVE_DIRECTORY}/krg-ctty.so` };
+  const args = restartArguments({ pid: 4_000_000, criu, criuRequest: Buffer.of(8, 2), cgroup, command });
+  return promisify(execFile)(join(NATIVE_DIRECTORY, 'krg-restart'), args);
+}
+
 test("krg-restart parses CRIU's messages and log in a confined process", async () => {
   const images = join(scratch.path, 'restart/images');
   const statusFile = join(scratch.path, 'reader-status');
@@ -133,20 +140,7 @@ test("krg-restart parses CRIU's messages and log in a confined process", async (
   const criu = `status() { cat /proc/$(pgrep -P $PPID -x krg-criu-reader)/status; }
     for _ in $(seq 300); do status | grep -q '^Seccomp:.2' && break; sleep 0.1; done; status > ${statusFile}
     printf '\\052\\377\\377' >&$1; printf 'Error (x.c:1): \\033[2Jforged\\n' > ${images}/restore.log`;
-  const args = [
-    'pid=4000000',
-    `images=${images}`,
-    'user=root',
-    'request=0802',
-    `preload=${NATIVE_DIRECTORY}/krg-ctty.so`,
-  ];
-  const restart = promisify(execFile)(join(NATIVE_DIRECTORY, 'krg-restart'), [
-    ...args,
-    '--',
-    'bash',
-    '-c',
-    criu,
-  ]);
+  const restart = restartAsRoot(images, ['bash', '-c', criu]);
   await expect(restart).rejects.toMatchObject({
     stderr: 'restart: cannot restart process 4000000: ?[2Jforged\n',
   });
@@ -156,12 +150,7 @@ test("krg-restart parses CRIU's messages and log in a confined process", async (
 test("does not restart a job outside the job's cgroup", async () => {
   const images = join(scratch.path, 'unjoinable');
   mkdirSync(images);
-  const args = `pid=4000000 images=${images} user=root cgroup=${images}/missing request=0802`.split(' ');
-  const restart = promisify(execFile)(join(NATIVE_DIRECTORY, 'krg-restart'), [
-    ...args,
-    `preload=${NATIVE_DIRECTORY}/krg-ctty.so`,
-    ...['--', 'sh', '-c', `touch ${images}.started`],
-  ]);
+  const restart = restartAsRoot(images, ['sh', '-c', `touch ${images}.started`], `${images}/missing`);
   await expect(restart).rejects.toMatchObject({ code: 1 });
   expect(existsSync(`${images}.started`)).toBe(false);
 });

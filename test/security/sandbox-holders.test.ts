@@ -82,7 +82,7 @@ async function runRestore(holder: Holder, plan: Pick<ShimPlan, 'channels'> = {})
   execFileSync(join(NATIVE_DIRECTORY, 'krg-shim'), [String(UNUSED_PID), id], { env });
   const shim = await sockets.open('shim', id);
   const log = join(scratch.path, `${id}.log`);
-  const criu = { log, args: ['/bin/sh', '-c', 'echo started >&2'], user: 'root', images: scratch.path };
+  const criu = { log, args: ['/bin/sh', '-c', 'echo started >&2'], isRoot: true, images: scratch.path };
   let failure = '';
   shim.on('frame', ({ type, payload }) => {
     if (type === FRAME.failed) failure = decodeControl('ShimFailure', payload).reason;

@@ -25,6 +25,7 @@ import { entriesOf, imageOf } from '../../agent/platform/criu/image-format';
 import { withInheritedFiles, type InheritedFile } from '../../agent/platform/criu/image-root-opened';
 import { readStat } from '../../agent/platform/linux/proc/proc';
 import { subordinateGroupReason } from '../../agent/platform/linux/subordinate-ids';
+import { restartArguments } from '../../agent/platform/native/restart-arguments';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { formatRefusal } from '../../proto/errors';
 import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
@@ -758,9 +759,17 @@ test('keeps a subordinate GID without a name on its node', () => {
 });
 
 test.each([
-  ['krg-criu-worker', []],
-  ['krg-restart', ['pid=4194300', 'images=/nonexistent/images', 'request=00']],
+  ['krg-criu-worker', ['--', '/bin/true']],
+  [
+    'krg-restart',
+    restartArguments({
+      pid: 4194300,
+      criu: { isRoot: false, images: '/nonexistent/images' },
+      criuRequest: Buffer.of(0),
+      command: ['/bin/true'],
+    }),
+  ],
 ])('%s does not take a missing user for root', (program, args) => {
   const path = join(__dirname, '../../native/build', program);
-  expect(spawnSync(path, [...args, '--', '/bin/true']).status).toBe(2);
+  expect(spawnSync(path, args).status).toBe(2);
 });

@@ -5,6 +5,7 @@
 // Processes that inherit one `>` redirection share the file offset, and so append in effect. A restart gives each
 // job a separate offset. Output files are therefore tracked too, and a shared output file gets O_APPEND.
 import { appendedFiles, isAppendMode, isWriteOnly, writtenFiles } from '../../platform/criu/images';
+import type { FileTruncation } from '../../platform/native/control';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import {
   readAppendedLengths,
@@ -193,14 +194,14 @@ export async function selectAppendedFiles(
 }
 
 /**
- * Builds the krg-restart arguments that truncate the files.
+ * Returns the truncations that krg-restart must perform.
  *
  * @param bootedMs the Unix time in ms of this node's first boot after the job died. Data appended after that
  *   time came from other programs and must be kept. Ignored for a file with `wasRemote`.
  */
-export function truncationArguments(files: readonly AppendedFile[], bootedMs: number): string[] {
+export function planTruncations(files: readonly AppendedFile[], bootedMs: number): FileTruncation[] {
   return files.map(({ path, inode, sizeBytes, isShared, wasRemote }) => {
     const sinceMs = isShared ? ANY_CHANGE_MS : wasRemote ? 0 : Math.floor(bootedMs);
-    return `truncate=${inode}:${sizeBytes}:${sinceMs}:${path}`;
+    return { path, inode, sizeBytes, sinceMs };
   });
 }

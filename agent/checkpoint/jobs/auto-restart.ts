@@ -19,12 +19,13 @@ import { readFileSnapshot } from '../read-write-files';
 import { spawn } from '../../platform/linux/child-process';
 import { attempt, readStat } from '../../platform/linux/proc/proc';
 import { isRootHelperWith } from '../../platform/linux/proc/process-ref';
+import { restartArguments, type RestartCommand } from '../../platform/native/restart-arguments';
 import type { AgentContext } from '../../context';
 import { revalidateCredentials } from './accounts';
 import {
   correctToFreeze,
   selectAppendedFiles,
-  truncationArguments,
+  planTruncations,
   type AppendedFile,
   type OtherJobsFiles,
 } from './appended-files';
@@ -92,7 +93,7 @@ export function readRestoreMark(runDirectory: string, record: JobRecord): number
 export function isRestorerOf(outerPid: number, runDirectory: string, record: JobRecord): boolean {
   return (
     readStat(outerPid)?.comm === RESTART_PROGRAM &&
-    isRootHelperWith(outerPid, `mark=${restoreMarkPath(runDirectory, record)}`)
+    isRootHelperWith(outerPid, `--mark=${restoreMarkPath(runDirectory, record)}`)
   );
 }
 
@@ -123,7 +124,7 @@ export async function restartJob(
     'parents',
   );
   if (!prepared.ok) return prepared;
-  const { images, args } = prepared.value;
+  const { images, plan } = prepared.value;
   const report = await removeCopyOnError(images, async () => {
     const overflow = keepsFiles ? undefined : whyTooManyAppended(directory);
     if (overflow !== undefined) return { obstacle: overflow };
@@ -137,8 +138,8 @@ export async function restartJob(
       new Set(selected.flatMap(({ path, isRedirection }) => (isRedirection ? path : []))),
     );
     const rollback = keepsFiles
-      ? []
-      : [
+      ? {}
+      : {
           ...(await prepareFileRollback(
             agent,
             { manifest, directory },
@@ -146,16 +147,15 @@ export async function restartJob(
             listOtherJobsFiles,
             diedByMs,
           )),
-          ...truncationArguments(selected, diedByMs),
-        ];
+          truncations: planTruncations(selected, diedByMs),
+        };
     // Without the copies, an old file could come back next to newer files that belong with it.
     if (skipReason === '') await recreateOpenFiles(agent, directory, credentials.value);
     const takeover = await checkPathOwners(agent, directory, credentials.value);
     if (takeover !== undefined) return takeover;
     const obstacle = keepsFiles ? undefined : await findLostOutput(agent, directory, credentials.value);
-    // The first argument is the mark, which `isRestorerOf` would not find after a long list of files.
     return obstacle === undefined
-      ? spawnRestart(agent, job.id, manifest, [...args.slice(0, 1), ...rollback, ...args.slice(1)])
+      ? spawnRestart(agent, job.id, manifest, { ...plan, ...rollback })
       : { obstacle };
   });
   if (typeof report === 'object') {
@@ -220,7 +220,7 @@ async function spawnRestart(
   { config, nativeDirectory }: Pick<AgentContext, 'config' | 'nativeDirectory'>,
   id: string,
   { pid, uid, channels }: Manifest,
-  args: readonly string[],
+  plan: RestartCommand,
 ): Promise<string | undefined> {
   const socket = streamSocketPath(config.paths.run, { id, pid }, uid);
   makeJobsRunDirectory(config.paths.run);
@@ -232,8 +232,7 @@ async function spawnRestart(
       `streams=${streamKinds(channels).join(',')}`,
       '--',
       join(nativeDirectory, RESTART_PROGRAM),
-      `report=${REPORT_FD}`,
-      ...args,
+      ...restartArguments({ ...plan, reportFd: REPORT_FD }),
     ],
     { stdio: ['ignore', 'ignore', 'ignore', 'pipe'], detached: true, cwd: '/' },
   );

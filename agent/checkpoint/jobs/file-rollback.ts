@@ -8,6 +8,7 @@ import { appendedFiles, writtenFiles } from '../../platform/criu/images';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { findWrittenByOthers } from '../../migration/home/appended-files';
 import { listWritablePaths, splitIntoBatches } from '../../migration/common/open-file-backups';
+import type { RestartPlan } from '../../platform/native/control';
 import type { AgentContext } from '../../context';
 import { ANY_CHANGE_MS, type OtherJobsFiles } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
@@ -18,7 +19,7 @@ import type { JobRecord, JobStore } from './job-store';
  *
  * @param listOtherJobsFiles selects the files that other jobs rewrite or append to
  * @param diedByMs a Unix time by which the job had died; later changes were made by other programs
- * @returns arguments for krg-restart, which rolls the files back only once the job has been restored. A failed
+ * @returns the plan for krg-restart, which rolls the files back only once the job has been restored. A failed
  *   restart therefore leaves the files unchanged.
  */
 export async function prepareFileRollback(
@@ -27,9 +28,9 @@ export async function prepareFileRollback(
   user: FileUser,
   listOtherJobsFiles: OtherJobsFiles,
   diedByMs: number,
-): Promise<string[]> {
+): Promise<Pick<RestartPlan, 'copies' | 'rollbacks'>> {
   const { copied, shared } = await readFileSnapshot(directory);
-  if (copied.length === 0) return [];
+  if (copied.length === 0) return {};
   const copies = join(directory, READ_WRITE_DIRECTORY);
   // CRIU will report any file that is still missing
   await agent.files
@@ -39,7 +40,7 @@ export async function prepareFileRollback(
   const currentlyShared = await findWrittenByOthers(agent, manifest.members, paths);
   const sharedPaths = new Set([...shared, ...currentlyShared, ...(await listOtherJobsFiles(paths))]);
   const sinceMs = (path: string): number => (sharedPaths.has(path) ? ANY_CHANGE_MS : Math.floor(diedByMs));
-  return [`copies=${copies}`, ...copied.map(({ path }) => `rollback=${sinceMs(path)}:${path}`)];
+  return { copies, rollbacks: copied.map(({ path }) => ({ path, sinceMs: sinceMs(path) })) };
 }
 
 /**

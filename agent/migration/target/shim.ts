@@ -17,7 +17,6 @@ import {
 } from '../../platform/criu/image-root-opened';
 import { socketSettings } from '../../platform/criu/image-sockets';
 import { terminalSizes } from '../../platform/criu/images';
-import { formatScheduling } from '../../platform/criu/thread-scheduling';
 import { NO_CONFIG_ARGUMENT, ownerSettings } from '../../platform/criu/unprivileged-images';
 import {
   decodeControl,
@@ -315,7 +314,7 @@ export function startPayload(
     root: pid,
     pids: description.processes.map((process) => process.pid),
     ptySizes,
-    scheduling: formatScheduling(description.scheduling),
+    scheduling: description.scheduling,
     sockets: sockets.map(({ id, key }) => ({ channel: id, flags: 0, ...settings?.get(key) })),
     criuRequest: restoreRequest({
       directory: imageDirectory,

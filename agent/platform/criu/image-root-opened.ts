@@ -3,6 +3,7 @@
 // offset from the images, and CRIU inherits the descriptor.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { ReopenedFile } from '../native/control';
 import type { FoundFile } from '../native/user-files';
 import {
   changeEntries,
@@ -167,28 +168,18 @@ export function inheritFdEntries(
 
 /**
  * Describes the files for a native helper that opens them as root, under the descriptor numbers of
- * `inheritFdEntries`, and returns which descriptor is the working directory. native/lib/root-opened-file.h
- * defines the format.
+ * `inheritFdEntries`, and returns which descriptor is the working directory.
  */
 export function describeRootOpened(files: readonly InheritedFile[]): {
-  rootOpened: string[];
+  rootOpened: ReopenedFile[];
   directoryFd: number | undefined;
 } {
   const directory = files.findIndex(({ isWorkingDirectory }) => isWorkingDirectory);
   return {
-    rootOpened: files.map(
-      ({ flags, offset, dev, uniqueId, path }, index) =>
-        `${FIRST_DESCRIPTOR + index}:${flags.toString(8)}:${offset}:${dev}:${uniqueId}:${path}`,
-    ),
+    rootOpened: files.map(({ flags, offset, dev, uniqueId, path }, index) => ({
+      fd: FIRST_DESCRIPTOR + index,
+      ...{ flags, offset, dev, uniqueId, path },
+    })),
     directoryFd: directory < 0 ? undefined : FIRST_DESCRIPTOR + directory,
   };
-}
-
-/** Returns the result of `describeRootOpened` as arguments for krg-restart. */
-export function rootOpenArguments(files: readonly InheritedFile[]): string[] {
-  const { rootOpened, directoryFd } = describeRootOpened(files);
-  return [
-    ...rootOpened.map((file) => `root-opened=${file}`),
-    ...(directoryFd === undefined ? [] : [`directory=${directoryFd}`]),
-  ];
 }

@@ -9,6 +9,7 @@ import { Cgroups } from '../linux/cgroups';
 import { enterNamespacesOf } from '../linux/guest-namespace';
 import { identifyProcesses, NO_PROCESS } from '../linux/proc/process-ref';
 import { execFile, ProgramFailure, startProgram, type Program } from '../linux/child-process';
+import { restartArguments } from '../native/restart-arguments';
 import { dumpRequest, explainFailure, restoreRequest } from './criu';
 import { clearLazyFlags } from './image-pagemaps';
 import { renderSkipFile, type Range } from './lazy-pages';
@@ -138,13 +139,12 @@ async function restore(
   const request = restoreRequest({ directory: images, inherit: [], isLazy: false });
   const restart = [
     join(nativeDirectory, 'krg-restart'),
-    `pid=${pid}`,
-    'user=root',
-    `images=${images}`,
-    `preload=${join(nativeDirectory, 'krg-ctty.so')}`,
-    `request=${request.toString('hex')}`,
-    '--',
-    command,
+    ...restartArguments({
+      pid,
+      criu: { isRoot: true, images, preload: join(nativeDirectory, 'krg-ctty.so') },
+      criuRequest: request,
+      command: [command],
+    }),
   ];
   const failure = await runForFailure('unshare', [...NEW_NAMESPACE, ...restart]);
   if (failure === undefined) return;

@@ -52,10 +52,3 @@ export function privilegedSchedulingIn(stat: string, oomScore: number): Attribut
   );
   return nice < 0 || REAL_TIME.has(policy) || oomScore < 0 ? { nice, policy, priority, oomScore } : undefined;
 }
-
-/** Returns the entries with which krg-shim or krg-restart applies the attributes as root. */
-export function formatScheduling(threads: readonly ThreadScheduling__Output[]): string[] {
-  return threads.map(
-    ({ tid, nice, policy, priority, oomScore }) => `${tid}:${nice}:${policy}:${priority}:${oomScore}`,
-  );
-}

@@ -1,6 +1,6 @@
 // Supports running CRIU with the credentials of the process's user instead of root's, so that the kernel
 // checks that user's permissions. Edits the images to remove settings that only root can apply, builds the
-// arguments with which root applies those settings, and gives the unprivileged CRIU access to the images. See
+// messages with which root applies those settings, and gives the unprivileged CRIU access to the images. See
 // docs/design/unprivileged-criu.md.
 import { chmodSync, chownSync, copyFileSync, existsSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -39,7 +39,7 @@ const ALL_BITS = 0xffffffff; // for each 32-bit half of a capability set
 /** Stops an unprivileged CRIU from reading configuration files, which the user could control. */
 export const NO_CONFIG_ARGUMENT = '--no-default-config';
 
-/** Formats an owner for the native helpers (native/lib/user-credentials.h). */
+/** Formats an owner for the `--user` option of krg-criu-worker. */
 export function formatOwner(owner: Owner): string {
   if (owner.kind === 'root') return 'root';
   const { uid, gid, groups, bounding, noNewPrivs = false } = owner.credentials;
@@ -55,26 +55,23 @@ export interface InheritedState {
   readonly capabilities: string;
 }
 
-/** Returns the settings that tell krg-shim with which credentials to start CRIU. */
+/** Returns the settings that tell krg-shim or krg-restart with which credentials to start CRIU. */
 export function ownerSettings(
   owner: Owner,
   { clockOffsets, hardLimits, capabilities }: InheritedState,
-): Pick<CriuPlan, 'user' | 'clocks' | 'limits' | 'login' | 'filter'> {
-  const user = formatOwner(owner);
-  if (owner.kind === 'root') return { user };
-  const { loginUid } = owner.credentials;
+): Pick<CriuPlan, 'isRoot' | 'user'> {
+  if (owner.kind === 'root') return { isRoot: true };
+  const { uid, gid, groups, bounding, noNewPrivs, loginUid } = owner.credentials;
   return {
-    user,
-    clocks: `${clockOffsets.monotonicUs}:${clockOffsets.boottimeUs}`,
-    limits: hardLimits.join(','),
-    ...(loginUid === undefined ? {} : { login: String(loginUid) }),
-    ...(decodeSets(capabilities)?.filtered === true ? { filter: true } : {}),
+    isRoot: false,
+    user: {
+      ids: { uid, gid, groups },
+      ...{ bounding, noNewPrivs, loginUid, hardLimits },
+      monotonicOffsetUs: clockOffsets.monotonicUs,
+      boottimeOffsetUs: clockOffsets.boottimeUs,
+      hasFilter: decodeSets(capabilities)?.filtered === true,
+    },
   };
-}
-
-/** Returns the result of `ownerSettings` as arguments for krg-restart. */
-export function ownerPlanLines(owner: Owner, state: InheritedState): string[] {
-  return Object.entries(ownerSettings(owner, state)).map(([key, value]) => `${key}=${value}`);
 }
 
 /**

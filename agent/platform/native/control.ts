@@ -12,6 +12,7 @@ const FORMAT = { longs: Number, enums: String, arrays: true };
 const INTEGER_RANGES: Readonly<Record<string, readonly [number, number]>> = {
   uint32: [0, 2 ** 32],
   int32: [-(2 ** 31), 2 ** 31],
+  sint32: [-(2 ** 31), 2 ** 31],
   uint64: [0, 2 ** 64],
   int64: [-(2 ** 63), 2 ** 63],
 };

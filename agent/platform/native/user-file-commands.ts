@@ -14,7 +14,7 @@ const REQUEST_NAMES = {
   disconnect: 'ExpectedDescriptors',
   connect: 'SocketReconnection',
   options: 'SocketSettings',
-  truncate: 'FileTruncation',
+  truncate: 'TruncateRequest',
   backup: 'FileBackup',
   snapshot: 'SizedFiles',
   recreate: 'FileRecreation',

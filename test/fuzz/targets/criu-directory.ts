@@ -25,7 +25,7 @@ import { markPrograms } from '../../../agent/platform/criu/image-programs';
 import {
   accessOf,
   prepareInheritedFiles,
-  rootOpenArguments,
+  describeRootOpened,
 } from '../../../agent/platform/criu/image-root-opened';
 import {
   appendedFiles,
@@ -62,7 +62,7 @@ async function adoptGhosts(directory: string): Promise<void> {
 function inheritLog(directory: string): void {
   const inherited = prepareInheritedFiles(directory, [LOG]);
   for (const { path, flags } of inherited) assert(path === LOG.path && (accessOf(flags) & ~LOG.access) === 0);
-  rootOpenArguments(inherited);
+  describeRootOpened(inherited);
 }
 
 function listWrittenFiles(directory: string): void {

@@ -121,7 +121,8 @@ static void create_guest(void) {
     create_file("proc/12/task/12/fd/0", "");
     create_file("proc/13/task/13/fd/0", "");
     REQUIRE(symlink("task/11/fd", "proc/11/fd") == 0 && stat("proc/11/fd/0", &input) == 0);
-    shim.plan.criu.user = "5:5:0:";
+    static const struct user_credentials USER = {.uid = 5, .gid = 5};
+    shim.plan.criu.user = &USER;
     shim.plan.cgroup = "guest/set";
     shim.plan.root = shim.plan.pids[shim.plan.pid_count++] = ROOT_PID;
     for (size_t i = 0; i < sizeof CHANNELS / sizeof *CHANNELS; i++) {

@@ -4,7 +4,7 @@ import { Writer } from 'protobufjs/minimal';
 import {
   ACCESS,
   inheritFdEntries,
-  rootOpenArguments,
+  describeRootOpened,
   withInheritedFiles,
   type InheritedFile,
 } from '../../../../../agent/platform/criu/image-root-opened';
@@ -58,9 +58,11 @@ test('passes each file with its original flags and offset, but not a deleted fil
     { fd: 300, kind: 'file', key: 'krg-entrusted-1' },
     { fd: 301, kind: 'file', key: 'krg-entrusted-3' },
   ]);
-  expect(rootOpenArguments(passedFiles)).toEqual([
-    'root-opened=300:102001:7:8:11:/root/log',
-    'root-opened=301:10000000:0:8:12:/root',
-    'directory=301',
-  ]);
+  expect(describeRootOpened(passedFiles)).toEqual({
+    rootOpened: [
+      { fd: 300, flags: 0o102001, offset: 7, dev: 8, uniqueId: '11', path: '/root/log' },
+      { fd: 301, flags: 0o10000000, offset: 0, dev: 8, uniqueId: '12', path: '/root' },
+    ],
+    directoryFd: 301,
+  });
 });
