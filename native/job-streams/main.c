@@ -5,7 +5,7 @@
  * the job's original terminal and pipes no longer exist. This program replaces them, so that the job neither
  * sees EOF on its input nor loses its output.
  *
- *   krg-job-streams socket=PATH uid=UID streams=KIND,KIND,KIND -- COMMAND [ARGS...]
+ *   krg-job-streams --socket=PATH --uid=UID --stdin=KIND --stdout=KIND --stderr=KIND -- COMMAND [ARGS...]
  *   KRG_JOB_SOCKET=PATH krg-job-streams attach
  *
  * The first form runs COMMAND with new standard streams. KIND is tty, pipe, sock or none. COMMAND also
@@ -16,11 +16,11 @@
 
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
-#include "lib/pairs.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,28 +31,40 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { REPORT_FD = 3, KIND_BYTES = 8 };
+enum { REPORT_FD = 3 };
 
 struct plan {
     const char *socket;
     long uid;
-    char kinds[STREAM_COUNT][KIND_BYTES];
+    const char *kinds[STREAM_COUNT];
     char **command;
 };
 
-static void read_plan(struct plan *plan, char **next) {
-    const char *value;
-    for (; *next != NULL && strcmp(*next, "--") != 0; next++) {
-        if ((value = value_of(*next, "socket")) != NULL) plan->socket = value;
-        else if ((value = value_of(*next, "uid")) != NULL) parse_number(value, 0, UINT32_MAX, &plan->uid);
-        else if ((value = value_of(*next, "streams")) == NULL ||
-                 sscanf(value, "%7[a-z],%7[a-z],%7[a-z]", plan->kinds[0], plan->kinds[1], plan->kinds[2]) !=
-                     STREAM_COUNT)
-            die(EXIT_USAGE, "unknown argument %s; this program is internal to krgd", *next);
+static bool is_kind(const char *text) {
+    return strcmp(text, "tty") == 0 || strcmp(text, "pipe") == 0 || strcmp(text, "sock") == 0 ||
+           strcmp(text, "none") == 0;
+}
+
+static void read_plan(struct plan *plan, int argc, char **argv) {
+    static const struct option OPTIONS[] = {
+        {"stdin", required_argument, NULL, STDIN_FILENO},
+        {"stdout", required_argument, NULL, STDOUT_FILENO},
+        {"stderr", required_argument, NULL, STDERR_FILENO},
+        {"socket", required_argument, NULL, 's'},
+        {"uid", required_argument, NULL, 'u'},
+        {0},
+    };
+    bool has_uid = false;
+    for (int option; (option = getopt_long(argc, argv, "+", OPTIONS, NULL)) != -1;) {
+        if (option == 's') plan->socket = optarg;
+        else if (option == 'u') has_uid = parse_number(optarg, 0, UINT32_MAX, &plan->uid);
+        else if (option < STREAM_COUNT && is_kind(optarg)) plan->kinds[option] = optarg;
+        else die(EXIT_USAGE, "unknown argument %s; this program is internal to krgd", argv[optind - 1]);
     }
-    if (*next == NULL || next[1] == NULL || plan->socket == NULL || plan->kinds[0][0] == '\0')
+    if (optind == argc || plan->socket == NULL || !has_uid || plan->kinds[0] == NULL ||
+        plan->kinds[1] == NULL || plan->kinds[2] == NULL)
         die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
-    plan->command = next + 1;
+    plan->command = argv + optind;
 }
 
 /*
@@ -114,7 +126,7 @@ int main(int argc, char **argv) {
     program_name = "krgadm";
     if (argc == 2 && strcmp(argv[1], "attach") == 0) attach_to_job(getenv("KRG_JOB_SOCKET") ?: "");
     program_name = "krg-job-streams";
-    read_plan(&plan, argv + 1);
+    read_plan(&plan, argc, argv);
     error_fd = REPORT_FD;
     int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     for (int i = 0; i < STREAM_COUNT; i++) {

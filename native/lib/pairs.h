@@ -1,4 +1,4 @@
-/* Reads the `key=value` strings of command lines, environments and launch specifications. */
+/* Reads the `key=value` strings of environments. */
 #pragma once
 #include <stddef.h>
 #include <string.h>

@@ -173,10 +173,22 @@ test('assumes a shutdown for a limited time while systemctl fails', async () => 
   expect(await history.isShuttingDown()).toBe(false);
 });
 
+function holderOptions(socket: string, kinds: string): string[] {
+  const [stdin, stdout, stderr] = kinds.split(',');
+  return [
+    `--socket=${socket}`,
+    '--uid=0',
+    `--stdin=${stdin}`,
+    `--stdout=${stdout}`,
+    `--stderr=${stderr}`,
+    '--',
+  ];
+}
+
 // Runs a script in place of krg-restart. Returns the holder's exit status, and whether its socket remains.
 function holdStreams(script: string, wrapper: readonly string[] = []): [number | null, boolean] {
   const socket = join(scratch.path, 'socket');
-  const args = [`socket=${socket}`, 'uid=0', 'streams=tty,pipe,none', '--', '/bin/sh', '-c', script];
+  const args = [...holderOptions(socket, 'tty,pipe,none'), '/bin/sh', '-c', script];
   const { status } = spawnSync('timeout', ['-s', 'KILL', '20', ...wrapper, HOLDER, ...args], {
     stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
   });
@@ -206,15 +218,7 @@ test.each([
       });
     const table = { all, refresh: jest.fn() } as never;
     const startHolder = async (script: string) => {
-      const args = [
-        `socket=${socket}`,
-        'uid=0',
-        `streams=none,${kind},${kind}`,
-        '--',
-        '/bin/sh',
-        '-c',
-        `echo >&3; ${script}`,
-      ];
+      const args = [...holderOptions(socket, `none,${kind},${kind}`), '/bin/sh', '-c', `echo >&3; ${script}`];
       const holder = spawn('timeout', ['-s', 'KILL', '50', HOLDER, ...args], {
         stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
       });
@@ -240,15 +244,7 @@ test.each([
 
 test('reports unread output that does not fit into the streams of the restarted job', async () => {
   const startHolder = (kinds: string, script: string) => {
-    const args = [
-      `socket=${join(scratch.path, 'socket')}`,
-      'uid=0',
-      `streams=${kinds}`,
-      '--',
-      '/bin/sh',
-      '-c',
-      script,
-    ];
+    const args = [...holderOptions(join(scratch.path, 'socket'), kinds), '/bin/sh', '-c', script];
     return spawn('timeout', ['-s', 'KILL', '50', HOLDER, ...args], {
       stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
     });

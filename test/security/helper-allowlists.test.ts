@@ -119,7 +119,10 @@ test.each([
 
 test.each([
   ['krg-criu-worker', ['--user', 'root']],
-  ['krg-job-streams', [`socket=${directory}/job`, 'uid=0', 'streams=tty,tty,none']],
+  [
+    'krg-job-streams',
+    [`--socket=${directory}/job`, '--uid=0', '--stdin=tty', '--stdout=tty', '--stderr=none'],
+  ],
 ])('%s confines itself, but not the program that it starts', (program, args) => {
   const command = ['/bin/sh', '-c', `grep Seccomp_filters /proc/self/status >${file}`];
   expectConfined(confinedCalls(program, [...args, '--', ...command]), '0', 'exit_group(0');

@@ -91,8 +91,10 @@ test("delivers a job's last output and status if the holder exits with unread in
 
 // Runs a job under a new holder, and pipes `input` through an attached client. Returns the size of the output.
 function countOutput(streams: string, job: string, input: string): string {
+  const [stdin, stdout, stderr] = streams.split(',');
+  const kinds = `--stdin=${stdin} --stdout=${stdout} --stderr=${stderr}`;
   const script = `export KRG_JOB_SOCKET=$1/counted; rm -f $KRG_JOB_SOCKET
-$0 socket=$KRG_JOB_SOCKET uid=0 streams=${streams} -- /bin/sh -c '${job}' 3> /dev/null & holder=$!
+$0 --socket=$KRG_JOB_SOCKET --uid=0 ${kinds} -- /bin/sh -c '${job}' 3> /dev/null & holder=$!
 until [ -S $KRG_JOB_SOCKET ] && grep -q '^Seccomp:.2' /proc/$holder/status; do sleep 0.01; done
 ${input} | timeout 30 $0 attach | wc -c; kill -KILL $holder; wait`;
   return spawnSync('sh', ['-c', script, HOLDER, scratch.path], { encoding: 'utf8' }).stdout.trim();

@@ -38,6 +38,7 @@ const RESTART_PROGRAM = 'krg-restart';
 const RESTART_TIMEOUT_MS = 600_000; // a file system may be mounted late during boot
 const ID_HASH_DIGITS = 12; // a whole job ID could exceed the 107 bytes of a socket's path
 const STANDARD_STREAMS = [0, 1, 2] as const;
+const STREAM_NAMES = ['stdin', 'stdout', 'stderr'] as const;
 const OBSTACLE_PATTERN = /^restart: no rollback: (.*)$/m; // native/restart/roll-back-files.c
 const SUCCESS_PATTERN = /(?:^|\n)ok\n$/;
 
@@ -187,7 +188,7 @@ function findStreamHolders(table: AgentContext['table'], socket: string): number
     .all()
     .filter(
       ({ outerPid, stat }) =>
-        stat.comm === STREAM_HOLDER_PROGRAM && isRootHelperWith(outerPid, `socket=${socket}`),
+        stat.comm === STREAM_HOLDER_PROGRAM && isRootHelperWith(outerPid, `--socket=${socket}`),
     )
     .map(({ outerPid }) => outerPid);
 }
@@ -227,9 +228,9 @@ async function spawnRestart(
   const child = spawn(
     join(nativeDirectory, STREAM_HOLDER_PROGRAM),
     [
-      `socket=${socket}`,
-      `uid=${uid}`,
-      `streams=${streamKinds(channels).join(',')}`,
+      `--socket=${socket}`,
+      `--uid=${uid}`,
+      ...streamKinds(channels).map((kind, stream) => `--${STREAM_NAMES[stream]}=${kind}`),
       '--',
       join(nativeDirectory, RESTART_PROGRAM),
       ...restartArguments({ ...plan, reportFd: REPORT_FD }),

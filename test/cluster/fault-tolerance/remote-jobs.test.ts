@@ -167,7 +167,7 @@ test("restarts a user's job in its cgroup when it is lost at home, and again whe
   await migrateTo(lab, pid, 'n1');
   await runInNode(killShim(pid));
   await waitForRestart('n1');
-  await runInNode("kill -9 $(pgrep -of 'krg-job-stream[s] socket=')"); // the job reads EOF and exits
+  await runInNode("kill -9 $(pgrep -of 'krg-job-stream[s] --socket=')"); // the job reads EOF and exits
   await waitForRestart('n1 .krg-job-streams');
   await runInNode(`kill -9 $(ps -o ppid= -p ${pid})`);
   await waitForRestart('n1 .krg-job-streams[^]*was lost on n1 .krg-job-streams');
