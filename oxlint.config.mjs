@@ -186,7 +186,10 @@ const onRootsOwnFiles = [
   'checkpoint/sent-checkpoints',
   'checkpoint/read-write-files',
   'checkpoint/disk-capacity',
-  // Reads /proc, and checks the owner of a process after opening the process's files.
+  // Reads the inode number of a cgroup.
+  'platform/native/confinement-probe',
+  // Removes a socket in the agent's own directory.
+  'platform/native/private-socket',
   // Uses the pipes of krg-spawn, which is the agent's own child.
   'platform/native/spawner',
 ];
@@ -270,7 +273,7 @@ export default {
   jsPlugins: ['./scripts/lint/custom-rules.mjs'],
   categories: { correctness: 'off' },
   options: { typeAware: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
-  ignorePatterns: ['dist/', 'native/', 'proto/generated/', 'coverage/', 'bench/results/', 'test/fixtures/'],
+  ignorePatterns: ['dist/', '/native/', 'proto/generated/', 'coverage/', 'bench/results/', 'test/fixtures/'],
   rules: {
     ...baseRules,
     'import/no-cycle': ['error', { ignoreTypes: false }],

@@ -44,7 +44,7 @@ import {
 import { checkPathOwners } from '../migration/common/path-owners';
 import { checkCallerMayRestart, withCallerLogin } from './restart-permissions';
 import type { RunClient } from '../scheduling/remote-exec/run-client';
-import type { PidMax } from '../platform/native/control';
+import type { PidMax } from '../platform/wire/control';
 import { restartArguments, type RestartCommand } from '../platform/native/restart-arguments';
 import type { Caller } from '../platform/native/peer-credentials';
 import type { NodeProcess } from '../platform/linux/process-table';

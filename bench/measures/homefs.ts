@@ -4,8 +4,8 @@
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { decodeControl } from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+import { decodeControl } from '../../agent/platform/wire/control';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { collectOutput, Sandbox, runAs } from '../../test/helpers/sandbox';
 import { formatNumber, spreadOf, formatTable } from '../report/format';
 import { describeConditions, publish } from '../report/results';

@@ -2,7 +2,7 @@
 // layer: a folder may import the folders before it, but none of the folders after it.
 const LAYERS = {
   agent: ['platform', 'cluster', 'migration', 'scheduling', 'checkpoint', 'api'],
-  'agent/platform': ['daemon', 'config', 'linux', 'native', 'criu'],
+  'agent/platform': ['daemon', 'config', 'wire', 'linux', 'native', 'criu'],
   'agent/cluster': ['swim', 'rpc', 'gossip', 'membership', 'netboot'],
   'agent/migration': [
     'protocol',

@@ -1,6 +1,6 @@
-// Builds shell scripts that stand in for a C helper with a fixed reply; see agent/platform/native/helper-calls.ts.
-import { encodeControl, type Inputs } from '../../agent/platform/native/control';
-import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+// Builds shell scripts that stand in for a C helper with a fixed reply; see agent/platform/linux/helper-calls.ts.
+import { encodeControl, type Inputs } from '../../agent/platform/wire/control';
+import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 
 /** Returns the bytes that a helper writes for a reply. */
 export function encodeReply<Name extends keyof Inputs>(name: Name, message: Inputs[Name]): Buffer {

@@ -11,8 +11,8 @@ const net = require('node:net');
 const tls = require('node:tls');
 const fc = require('fast-check');
 const { FRAME } = require('../../dist/proto/generated/control');
-const { encodeControl } = require('../../dist/agent/platform/native/control');
-const { encodeFrame } = require('../../dist/agent/platform/native/frames');
+const { encodeControl } = require('../../dist/agent/platform/wire/control');
+const { encodeFrame } = require('../../dist/agent/platform/wire/frames');
 const definitions = require('../../proto/generated/krg.json').nested.krg.nested;
 const { packageDefinition } = require('../../dist/proto');
 

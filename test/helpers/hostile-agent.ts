@@ -54,7 +54,7 @@ export class HostileAgent {
    * - `hostile.deps`: the agent's components (`PeerServiceDeps`), and `hostile.tls`: its certificate and key
    * - `hostile.lastRequest[method]`: the latest request that the agent received
    * - `hostile.relays`: the TLS sockets of the relay connections that the agent accepted
-   * - `load(file)`: one of krg's modules, such as `load('agent/platform/native/frames')`
+   * - `load(file)`: one of krg's modules, such as `load('agent/platform/wire/frames')`
    * - `patch(file, name, (original) => replacement)`: replaces a function that a module exports
    * - `call(nodeId, method, request)`: as the method `call`; `connect(nodeId)`: a plain gRPC client
    * - `require`

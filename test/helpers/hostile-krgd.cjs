@@ -8,7 +8,7 @@ const { createServer } = require('node:net');
 const { join } = require('node:path');
 const grpc = require('@grpc/grpc-js');
 
-/** Loads one of krg's compiled modules, such as `agent/platform/native/frames`. */
+/** Loads one of krg's compiled modules, such as `agent/platform/wire/frames`. */
 const load = (file) => require(join(__dirname, '../../dist', file));
 
 /** Replaces an exported function of one of krg's modules with `wrap(original)`. */

@@ -3,7 +3,7 @@ import {
   toBits64,
   type LaunchClaims__Output,
   type ProgramState__Output,
-} from '../../agent/platform/native/control';
+} from '../../agent/platform/wire/control';
 
 export const NO_BITS = toBits64(0n);
 

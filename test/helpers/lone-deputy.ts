@@ -1,7 +1,7 @@
 // Runs the real krg-deputy without an agent. The test takes the roles of the agent and of the shim.
 import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
-import { FRAME } from '../../agent/platform/native/frames';
+import { FRAME } from '../../agent/platform/wire/frames';
 import type { NativeLink } from '../../agent/platform/native/native-link';
 import type { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { GUEST_PID, NATIVE_DIRECTORY, REPLY_TIMEOUT_MS } from './lone-shim';

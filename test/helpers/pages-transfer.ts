@@ -7,8 +7,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { join } from 'node:path';
 import { defaults } from '../../agent/platform/config/defaults';
 import { clearLazyFlags } from '../../agent/platform/criu/image-pagemaps';
-import { decodeControl, encodeControl, type ServeStats } from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+import { decodeControl, encodeControl, type ServeStats } from '../../agent/platform/wire/control';
+import { FRAME } from '../../agent/platform/wire/frames';
 import type { Lab } from './lab';
 import { waitForFileLine, eventually } from './migration';
 import type { NodeShell } from './node-shell';

@@ -1,6 +1,6 @@
 // Builds the requests with which tests take krgrun's place on run.sock.
-import { encodeControl, type RunOptions } from '../../agent/platform/native/control';
-import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+import { encodeControl, type RunOptions } from '../../agent/platform/wire/control';
+import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 
 /** Returns the options of `krgrun --home`, with the given changes. */
 export function runOptions(changes: Partial<RunOptions>): RunOptions {

@@ -10,8 +10,8 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import { basename, join } from 'node:path';
 import { addExports } from '../../agent/migration/sandbox/export-command';
 import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
-import { decodeControl, encodeControl, type NodeAddress } from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+import { decodeControl, encodeControl, type NodeAddress } from '../../agent/platform/wire/control';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { clusterPort } from './cluster-port';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { execFile } from '../../agent/platform/linux/child-process';
 import { readStat } from '../../agent/platform/linux/proc/proc';
 import type { ProcessRef } from '../../agent/platform/linux/proc/process-ref';
-import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 import {
   encodeCommand,
   type CommandName,

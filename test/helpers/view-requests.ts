@@ -1,6 +1,6 @@
 // Requests for view.sock, as Python expressions, for tests that talk to the agent from inside a lab node.
-import { encodeControl } from '../../agent/platform/native/control';
-import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
+import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 
 const pythonBytes = (bytes: Buffer): string => `bytes.fromhex("${bytes.toString('hex')}")`;
 

@@ -34,7 +34,7 @@ import { CheckpointSource } from '../../agent/migration/home/checkpoint-source';
 import { isBackupName } from '../../agent/migration/common/open-file-backups';
 import { manifestOf } from '../helpers/tree-manifest';
 import { storeManifest } from '../../agent/migration/common/tree-manifest';
-import type { FileBackup, FileFlush, FileTruncation } from '../../agent/platform/native/control';
+import type { FileBackup, FileFlush, FileTruncation } from '../../agent/platform/wire/control';
 import { restartArguments } from '../../agent/platform/native/restart-arguments';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { identifyFiles } from '../../agent/migration/preflight/file-identity';

@@ -13,8 +13,8 @@ import {
   encodeControl,
   type CriuPlan,
   type ShimPlan,
-} from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+} from '../../agent/platform/wire/control';
+import { FRAME } from '../../agent/platform/wire/frames';
 import type { NativeLink } from '../../agent/platform/native/native-link';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { readStat } from '../../agent/platform/linux/proc/proc';

@@ -24,8 +24,8 @@ import {
 import { join } from 'node:path';
 import { rollBackFiles } from '../../agent/migration/home/roll-back-files';
 import { rollBackFromDisk, ROLLBACK_TIMEOUT_MS } from '../../agent/migration/sandbox/undo-logs';
-import { decodeControl, encodeControl } from '../../agent/platform/native/control';
-import { FRAME, type Frame } from '../../agent/platform/native/frames';
+import { decodeControl, encodeControl } from '../../agent/platform/wire/control';
+import { FRAME, type Frame } from '../../agent/platform/wire/frames';
 import { eventually } from '../helpers/eventually';
 import { readFileOrEmpty } from '../helpers/migration';
 import {

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { chmodSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { FRAME } from '../../agent/platform/native/frames';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { PagesLink } from '../../agent/platform/native/pages-link';
 import { CONTROL_GID, uncheckedCaller } from '../../agent/platform/native/peer-credentials';

@@ -13,9 +13,9 @@ import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
-import { encodeControl, type HandedSocket } from '../../agent/platform/native/control';
+import { encodeControl, type HandedSocket } from '../../agent/platform/wire/control';
 import { attempt } from '../../agent/platform/linux/proc/proc';
-import { FRAME } from '../../agent/platform/native/frames';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { clusterPort, PREAMBLE_BYTES } from '../helpers/cluster-port';
 import {
   startConnected,

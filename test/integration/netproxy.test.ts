@@ -10,8 +10,8 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import { networkInterfaces } from 'node:os';
 import { createInterface } from 'node:readline';
 import { stopEndpoint } from '../../agent/migration/sandbox/endpoint';
-import { encodeControl } from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { waitForClose } from '../../agent/platform/native/native-link';
 import { clusterPort } from '../helpers/cluster-port';
 import { eventually } from '../helpers/eventually';

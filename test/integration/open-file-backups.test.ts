@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import type { RecreatedFile } from '../../agent/platform/native/control';
+import type { RecreatedFile } from '../../agent/platform/wire/control';
 import { PYTHON } from '../helpers/sandbox';
 import { scratchDirectory } from '../helpers/scratch';
 import { commandInput, USER_FILES } from '../helpers/user-files';

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { FRAME } from '../../agent/platform/native/frames';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { readStat } from '../../agent/platform/linux/proc/proc';
 import { eventually, scratchDirectory } from '../helpers/migration';

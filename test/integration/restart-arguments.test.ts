@@ -2,7 +2,7 @@
 // krg-restart must reject an invalid plan before it starts CRIU.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import type { CriuUser } from '../../agent/platform/native/control';
+import type { CriuUser } from '../../agent/platform/wire/control';
 import { restartArguments, type RestartCommand } from '../../agent/platform/native/restart-arguments';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 

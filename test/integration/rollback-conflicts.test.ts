@@ -23,8 +23,8 @@ import {
   encodeControl,
   type RollbackResult,
   type TreeSavepoint,
-} from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+} from '../../agent/platform/wire/control';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { eventually, scratchDirectory } from '../helpers/migration';
 import { FUSE, INVALIDATION, RawFuse, type Invalidation } from '../helpers/raw-fuse';
 import { startHome, type SandboxEndpoint } from '../helpers/sandbox';

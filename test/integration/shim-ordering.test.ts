@@ -1,5 +1,5 @@
 // Tests the order in which krg-shim reports a guest's events to the home node. The test plays the deputy.
-import { FRAME } from '../../agent/platform/native/frames';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { LoneShim, NATIVE_DIRECTORY, REPLY_TIMEOUT_MS } from '../helpers/lone-shim';
 import { eventually, scratchDirectory } from '../helpers/migration';

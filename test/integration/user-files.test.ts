@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { identifyProcesses, NO_PROCESS } from '../../agent/platform/linux/proc/process-ref';
-import { decodeReplies } from '../../agent/platform/native/helper-calls';
+import { decodeReplies } from '../../agent/platform/linux/helper-calls';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { eventually } from '../helpers/eventually';
 import { rootProcess, USER_FILES } from '../helpers/user-files';

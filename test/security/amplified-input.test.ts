@@ -20,9 +20,9 @@ import {
   withFields,
 } from '../../agent/platform/criu/image-format';
 import { writtenFiles } from '../../agent/platform/criu/images';
-import { encodeControl } from '../../agent/platform/native/control';
+import { encodeControl } from '../../agent/platform/wire/control';
 import { FramedSocket } from '../../agent/platform/native/framed-socket';
-import { encodeFrame, FRAME, FrameReader } from '../../agent/platform/native/frames';
+import { encodeFrame, FRAME, FrameReader } from '../../agent/platform/wire/frames';
 import { readStreamPositions } from '../../agent/platform/native/stream-positions';
 import { RunClient } from '../../agent/scheduling/remote-exec/run-client';
 import { decodeRefusal, failure, refusal } from '../../proto/errors';

@@ -2,8 +2,8 @@
 // lift the confinement, must count subordinate UIDs as their owner, and must obey `access.users`.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { encodeControl } from '../../agent/platform/native/control';
-import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
+import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
 import { launchClaims, programState } from '../helpers/launch-claims';

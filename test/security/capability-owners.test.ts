@@ -1,7 +1,7 @@
 // Security test for the capabilities that a command inherits through sudo. A user who could have root's command
 // migrated or checkpointed would make root's CRIU reopen descriptors that the user has chosen.
 import { setTimeout as pause } from 'node:timers/promises';
-import { FRAME } from '../../agent/platform/native/frames';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { ATTACKER, asUser, setprivFor } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';

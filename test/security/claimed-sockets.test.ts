@@ -4,8 +4,8 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
-import { encodeControl } from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { clusterPort } from '../helpers/cluster-port';
 import { Program, socketOf, startConnected, TREE_PID, UID } from '../helpers/netproxy';
 import { runUserFiles } from '../helpers/user-files';

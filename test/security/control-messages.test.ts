@@ -1,7 +1,7 @@
 // Tests that the C programs that take a user's credentials from the agent never fall back to root.
 import { randomBytes } from 'node:crypto';
-import { encodeControl } from '../../agent/platform/native/control';
-import { FRAME } from '../../agent/platform/native/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { clusterPort } from '../helpers/cluster-port';
 import { SandboxEndpoint } from '../helpers/sandbox';
 

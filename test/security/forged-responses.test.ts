@@ -156,7 +156,7 @@ test('queues only a bounded amount of relayed data for a stopped deputy, and rec
   await lab.output('n1', ['kill', '-STOP', `${guest.pid}`]);
   // Stream data for channel 0, at an offset that the deputy will discard.
   await hostile.run(`
-    const { encodeFrame, FRAME } = load('agent/platform/native/frames');
+    const { encodeFrame, FRAME } = load('agent/platform/wire/frames');
     const [relay, frame] = [hostile.relays.at(-1), encodeFrame(FRAME.data, Buffer.alloc(65000).fill(9, 2))];
     for (let sent = 0; sent < 256 << 20; sent += frame.length)
       await new Promise((resolve, reject) => relay.write(frame, (error) => (error ? reject(error) : resolve())));`);

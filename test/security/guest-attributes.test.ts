@@ -3,8 +3,8 @@ import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_pr
 import { join } from 'node:path';
 import { readAttributes } from '../../agent/migration/trees/process-attributes';
 import { readStat } from '../../agent/platform/linux/proc/proc';
-import type { AttributeChange } from '../../agent/platform/native/control';
-import { decodeReplies, encodeRequest } from '../../agent/platform/native/helper-calls';
+import type { AttributeChange } from '../../agent/platform/wire/control';
+import { decodeReplies, encodeRequest } from '../../agent/platform/linux/helper-calls';
 import { ATTACKER } from '../helpers/attacker';
 
 const HELPER = join(__dirname, '../../native/build/krg-procctl');

@@ -37,7 +37,7 @@ server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), async (_erro
 const QUEUE_SCRIPT = `
 const { BarrierQueue } = require('./dist/agent/migration/trees/barrier-queue');
 const { RelayWindow } = require('./dist/agent/migration/trees/relay-window');
-const { encodeFrame, FRAME, ReceivedFrame } = require('./dist/agent/platform/native/frames');
+const { encodeFrame, FRAME, ReceivedFrame } = require('./dist/agent/platform/wire/frames');
 const newFrame = () => new ReceivedFrame(FRAME.stopped, [encodeFrame(FRAME.stopped, Buffer.alloc(8))]);
 const kept = [];
 const fill = {

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
-import { encodeRequest } from '../../agent/platform/native/helper-calls';
+import { encodeRequest } from '../../agent/platform/linux/helper-calls';
 import type { CommandName, RequestOf } from '../../agent/platform/native/user-file-commands';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { scratchDirectory } from '../helpers/scratch';

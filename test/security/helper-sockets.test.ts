@@ -3,7 +3,7 @@
 import { spawn, spawnSync, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { FRAME } from '../../agent/platform/native/frames';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';

@@ -12,7 +12,7 @@ import { BarrierQueue } from '../../agent/migration/trees/barrier-queue';
 import { Guest } from '../../agent/migration/trees/guest';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
 import { FramedSocket } from '../../agent/platform/native/framed-socket';
-import { encodeFrame, FRAME, FrameReader, ReceivedFrame } from '../../agent/platform/native/frames';
+import { encodeFrame, FRAME, FrameReader, ReceivedFrame } from '../../agent/platform/wire/frames';
 
 const payload = Buffer.from(Uint32Array.of(process.pid, 0).buffer);
 

@@ -44,7 +44,7 @@ import {
   type MessageHandler,
   type TaskMessage,
 } from '../../agent/migration/tasks/task-messages';
-import { encodeControl } from '../../agent/platform/native/control';
+import { encodeControl } from '../../agent/platform/wire/control';
 import { packageDefinition, type GossipMessage } from '../../proto';
 import { printable } from '../../proto/printable';
 import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';

@@ -14,6 +14,7 @@ import { identifyFiles } from '../../agent/migration/preflight/file-identity';
 import { readMaps, verifiedLookup } from '../../agent/migration/preflight/tree-facts';
 import { listTreeFiles, type TreeFile } from '../../agent/migration/preflight/tree-files';
 import { FileServers } from '../../agent/migration/sandbox/file-servers';
+import { repairCalls } from '../../agent/migration/source/cut-calls';
 import { RemoteTrees } from '../../agent/migration/trees/remote-trees';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
@@ -22,13 +23,12 @@ import { readHardLimits } from '../../agent/platform/linux/proc/hard-limits';
 import { isDeputy, readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
 import { isUnchanged, type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
-import { repairCalls } from '../../agent/migration/source/cut-calls';
 import type { ProcessFd } from '../../agent/platform/native/channel';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { PreExecMigrations } from '../../agent/scheduling/remote-exec/pre-exec-migrations';
 import { RemoteExec } from '../../agent/scheduling/remote-exec/remote-exec';
-import type { ExpectedDescriptor } from '../../agent/platform/native/control';
-import { encodeRequest } from '../../agent/platform/native/helper-calls';
+import type { ExpectedDescriptor } from '../../agent/platform/wire/control';
+import { encodeRequest } from '../../agent/platform/linux/helper-calls';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { scratchDirectory } from '../helpers/migration';
 import { commandInput, rootProcess, USER_FILES } from '../helpers/user-files';
@@ -331,4 +331,266 @@ test('krg-resume-wait rejects another start time or other credentials', async ()
   await expect(repair(startTicks - 1, 0)).rejects.toMatchObject({ code: 1 });
   await expect(repair(startTicks, ATTACKER)).rejects.toMatchObject({ code: 1 });
   await expect(repair(startTicks, 0)).resolves.toBe(false);
+});
+
+test("a restart takes its cgroup from the caller before any wait, and never from a later holder of the caller's PID", async () => {
+  await replaceVictim([...setprivFor(ATTACKER), 'sh', '-c', 'echo; exec sleep 600']);
+  const cgroups = new Cgroups();
+  const restarts = new Restarts({ cgroups } as never, {} as never);
+  const manifest = { user: { uid: ATTACKER, gid: ATTACKER, groups: [], bounding: 0 } };
+  const prepare = jest.fn(() => Promise.resolve({ ok: false, error: { code: 'prepared' } }));
+  Object.assign(restarts, { find: () => Promise.resolve({ ok: true, value: { manifest } }), prepare });
+  const serve = async (start: number): Promise<string | undefined> => {
+    const caller = { outerPid: pid, stat: { startTicks: start } } as NodeProcess;
+    const request = { pid: 1, version: 1 };
+    return (await restarts.serve({} as never, caller, { uid: ATTACKER, gid: ATTACKER, pid }, request))?.code;
+  };
+  expect([await serve(startTicks - 1), await serve(startTicks)]).toEqual(['caller-not-on-node', 'prepared']);
+  expect(prepare.mock.calls).toEqual([[{ manifest }, cgroups.recordParentOf(pid)]]);
+});
+
+describe('a process named krg-init in a PID namespace of its own', () => {
+  const scratch = scratchDirectory('/tmp');
+  const program = join(scratch.path, 'krg-init');
+  beforeAll(() => {
+    chmodSync(scratch.path, 0o755);
+    copyFileSync('/bin/sh', program);
+  });
+  afterAll(() => scratch.remove());
+
+  // The process exits when its input is closed.
+  async function startInit(uid: number): Promise<{ initPid: number; stop: () => Promise<unknown> }> {
+    const namespaces = [...(uid === 0 ? [] : ['--user']), '--pid', '--mount', '--fork'];
+    const unshare = spawn('unshare', [...namespaces, program, '-c', 'echo; read -r line'], { uid, cwd: '/' });
+    await once(unshare.stdout, 'data');
+    const stop = (): Promise<unknown> => {
+      unshare.stdin.end();
+      return once(unshare, 'exit');
+    };
+    const child = readFileSync(`/proc/${unshare.pid}/task/${unshare.pid}/children`, 'latin1');
+    return { initPid: Number(child), stop };
+  }
+
+  test("is not taken for the guest namespace if the process is a user's", async () => {
+    const { initPid, stop } = await startInit(ATTACKER);
+    const namespace = inspectNamespace(initPid, native);
+    await stop();
+    expect(initPid).toBeGreaterThan(0);
+    expect(namespace).toBeUndefined();
+  });
+
+  test('stops standing for the guest namespace when the process dies', async () => {
+    const { initPid, stop } = await startInit(0);
+    const namespace = inspectNamespace(initPid, native);
+    const whileAlive = namespace?.initPid;
+    await stop();
+    expect([whileAlive, namespace?.initPid]).toEqual([initPid, 0]);
+  });
+});
+
+test("renames no socket file of root's through a process that has become root", async () => {
+  const scratch = scratchDirectory();
+  const path = join(scratch.path, 'socket');
+  const files = new UserFiles(native);
+  const park = (start: number, uid: number): Promise<void> =>
+    files.changeSockets('park', { process: { outerPid: pid, startTicks: start, uid }, gid: uid }, [path]);
+  try {
+    execFileSync('python3', ['-c', `import socket; socket.socket(socket.AF_UNIX).bind('${path}')`]);
+    await expect(park(startTicks, ATTACKER)).rejects.toThrow('ESRCH');
+    await expect(park(startTicks - 1, 0)).rejects.toThrow('ESRCH');
+    expect(existsSync(path)).toBe(true);
+    await park(startTicks, 0);
+    expect(existsSync(path)).toBe(false);
+  } finally {
+    files.close();
+    scratch.remove();
+  }
+});
+
+test('leaves a later holder of the PID in its own cgroup, even if the PID changes hands during the move', () => {
+  const cgroups = new Cgroups();
+  const origin = cgroups.pathOf(pid) ?? '';
+  const freezer = join(origin, `krg-test-${pid}`);
+  mkdirSync(freezer);
+  try {
+    for (const starts of [[startTicks - 1], [startTicks, startTicks - 1]]) {
+      const expected = {
+        outerPid: pid,
+        get startTicks() {
+          return starts.shift() ?? 0;
+        },
+      };
+      expect(Cgroups.tryAdd(freezer, expected)).toBe(false);
+      expect(cgroups.pathOf(pid)).toBe(origin);
+    }
+    expect(Cgroups.tryAdd(freezer, { outerPid: pid, startTicks })).toBe(true);
+    expect(Cgroups.membersOf(freezer)).toEqual([{ outerPid: pid, startTicks }]);
+  } finally {
+    Cgroups.add(origin, pid);
+    Cgroups.remove(freezer);
+  }
+});
+
+test("records no hard limits of a process that is not the user's", () => {
+  const processes = [{ outerPid: pid, stat: { startTicks } }];
+  const credentials = { uid: ATTACKER, gid: ATTACKER, groups: [], bounding: 0 };
+  expect(new Set(readHardLimits(processes, { kind: 'user', credentials }))).toEqual(new Set([0]));
+  expect(new Set(readHardLimits(processes, { kind: 'root' })).size).toBeGreaterThan(1);
+});
+
+describe('a process that executes a setuid program', () => {
+  // Fills 64 MiB at a fixed address with the first argument, and executes the remaining arguments on request.
+  const FILL = `import ctypes, os, sys; os.setresuid(*[os.getuid()] * 3); at = ctypes.c_void_p(1 << 45)
+ctypes.CDLL(None).mmap(at, 64 << 20, 3, 0x32, -1, 0); ctypes.memmove(at, sys.argv[1].encode() * (8 << 20), 64 << 20)
+print(flush=True); input(); os.execv(sys.argv[2], sys.argv[2:])`;
+  const scratch = scratchDirectory();
+  const output = { directory: scratch.path, skipFile: join(scratch.path, 'skip') };
+  let ref: ProcessRef & { pid: number };
+  const startPrecopy = (): Promise<PrecopyHelper> =>
+    PrecopyHelper.start(
+      { nativeDirectory: native },
+      [{ ...ref, thread: { tid: ref.pid, asleepMs: 0 } }],
+      output,
+    );
+  const execute = (): Promise<unknown> => {
+    victim.stdin?.write('\n');
+    return nextLine();
+  };
+
+  beforeEach(async () => {
+    const python = join(scratch.path, `python-${pid}`);
+    chmodSync(scratch.path, 0o755);
+    copyFileSync('/usr/bin/python3', python);
+    chmodSync(python, 0o4755);
+    victim.kill('SIGKILL');
+    const args = ['-c', FILL, 'harmless', python, '-c', FILL, 'A SECRET'];
+    victim = spawn('/usr/bin/python3', args, { uid: ATTACKER, gid: ATTACKER, cwd: '/', env: {} });
+    await nextLine();
+    pid = victim.pid ?? 0;
+    ref = { pid, outerPid: pid, startTicks: readStat(pid)?.startTicks ?? 0, uid: ATTACKER };
+  });
+  afterAll(() => scratch.remove());
+
+  test("during a pre-copy round adds none of that program's memory to the round", async () => {
+    const precopy = await startPrecopy();
+    const helperPid = Number(execFileSync('pgrep', ['-f', `krg-precopy ${scratch.path} `]));
+    const pages = join(scratch.path, '1', `pages-${pid}.img`);
+    const round = precopy.copyRound();
+    while (!existsSync(pages) || statSync(pages).size === 0) await nextTurn();
+    process.kill(helperPid, 'SIGSTOP');
+    await execute();
+    process.kill(helperPid, 'SIGCONT');
+    await round.finally(() => precopy.stop());
+    const copied = readFileSync(pages);
+    expect([copied.includes('harmless'), copied.includes('A SECRET')]).toEqual([true, false]);
+  });
+
+  test('gives root neither its memory nor its descriptors, even after dropping the privileges', async () => {
+    await execute();
+    await expect(startPrecopy()).rejects.toThrow('has changed its credentials');
+    const input = encodeRequest('ExpectedDescriptor', { process: ref, fd: 1 });
+    const append = spawnSync(USER_FILES, ['append'], { input });
+    expect(append.stderr.toString()).toContain('has changed its credentials');
+    expect(isUnchanged(ref)).toBe(false);
+  });
+});
+
+test.each([
+  ["a later holder of a deputy's PID", 1, { kind: 'root' }],
+  ['a deputy that has become root', 0, { kind: 'user', credentials: { uid: ATTACKER } }],
+])("neither kills %s nor launches it into the deputy's record", async (_title, ticksEarlier, owner) => {
+  const scratch = scratchDirectory();
+  const peers = { name: () => 'n2', call: () => new Promise(() => undefined) };
+  const remoteTrees = new RemoteTrees(
+    scratch.path,
+    {} as never,
+    () => false,
+    {} as never,
+    peers as never,
+    { remote_timeout_s: 60 },
+    { add: () => undefined } as never,
+    {} as never,
+    () => false,
+  );
+  try {
+    const record = {
+      pid,
+      pids: [pid],
+      channels: [],
+      owner,
+      startTicks: { [pid]: startTicks - ticksEarlier },
+    };
+    const tree = remoteTrees.commit(record as never);
+    const program = { facts: { process: { pid } }, program: {} };
+    const launch = new RemoteExec({ remoteTrees } as never).launch(
+      program as never,
+      {} as never,
+      {} as never,
+    );
+    expect(await launch).toMatchObject({ code: 'launch-pid-in-use' });
+    tree.emit('gone', 'the test says so');
+    victim.kill('SIGTERM');
+    expect(await once(victim, 'exit')).toEqual([null, 'SIGTERM']);
+  } finally {
+    scratch.remove();
+  }
+});
+
+test('applies the --lock of a migrated krgrun to no other program', async () => {
+  const scratch = scratchDirectory();
+  const changeCapabilities = jest.fn(() => Promise.resolve({}));
+  const migrations = new PreExecMigrations(
+    { config: { paths: { state: scratch.path } } } as never,
+    { migrateAs: () => Promise.resolve(undefined) },
+    { changeCapabilities },
+    () => false,
+  );
+  const client = { onceClosed: (callback: () => void) => callback(), end: () => undefined };
+  const request = { pid, locked: true, caller: { uid: ATTACKER, gid: ATTACKER } };
+  migrations.start(client as never, request as never, { outerPid: pid, stat: { startTicks } } as never, 'n2');
+  await nextTurn();
+  scratch.remove();
+  expect(changeCapabilities).not.toHaveBeenCalled();
+});
+
+test("serves no environment of root's to the user who owns the process after the read", async () => {
+  const read = async (name: string): Promise<Buffer[]> => {
+    const text = readFileSync(`/proc/${pid}/${name}`);
+    if (name === 'environ') {
+      victim.stdin?.write('\n');
+      await nextLine();
+    }
+    return [name === 'environ' ? Buffer.from('SECRET=1') : text];
+  };
+  const listed = { pid, outerPid: pid, kind: 'local', schedstat: '', stat: readStat(pid) };
+  const source = new ViewSource(
+    {
+      table: { refreshChanged: () => undefined, byOuterPid: () => undefined },
+      files: { procMemory: { read } },
+      tasks: { cpuMsOf: () => undefined },
+      peers: { self: { id: 1 } },
+    } as never,
+    {
+      visibleProcesses: () => [listed],
+      clusterPid: () => pid,
+      parentPid: () => 1,
+      waitReasonOf: () => undefined,
+    } as never,
+  );
+  const { rows } = await source.snapshot(['environ']);
+  expect(rows).toHaveLength(1);
+  expect(Buffer.concat(rows).includes('SECRET=1')).toBe(false);
+});
+
+test("refuses a user's setuid program in the check that precedes each pre-dump round", async () => {
+  const script = 'import os; os.setuid(0); print(flush=True); input()';
+  const program = spawn('setpriv', [`--ruid=${ATTACKER}`, '/usr/bin/python3', '-c', script]);
+  await once(program.stdout, 'data');
+  const files = new UserFiles(native);
+  const { reason } = await readTreeCredentials(files, [
+    { pid: program.pid, outerPid: program.pid } as NodeProcess,
+  ]);
+  files.close();
+  program.kill();
+  expect(reason?.code).toBe('elevated-program');
 });

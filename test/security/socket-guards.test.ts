@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { randomBytes } from 'node:crypto';
 import { runAsRequestOf } from '../../agent/migration/tasks/task-credentials';
-import { encodeControl } from '../../agent/platform/native/control';
+import { encodeControl } from '../../agent/platform/wire/control';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { ATTACKER } from '../helpers/attacker';

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { runAsRequestOf } from '../../agent/migration/tasks/task-credentials';
-import { encodeControl } from '../../agent/platform/native/control';
+import { encodeControl } from '../../agent/platform/wire/control';
 import { ATTACKER } from '../helpers/attacker';
 
 const PROBE = 'import socket; socket.socket(socket.AF_UNIX).setsockopt(1, 83, 0)'; // SO_PASSRIGHTS

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
-import { encodeFrame, FRAME, ReceivedFrame } from '../../agent/platform/native/frames';
+import { encodeFrame, FRAME, ReceivedFrame } from '../../agent/platform/wire/frames';
 import { NATIVE_DIRECTORY } from '../helpers/lone-shim';
 
 const FIXTURE = join(__dirname, '../fixtures/hostile-terminal.py');

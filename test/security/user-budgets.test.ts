@@ -12,8 +12,8 @@ import { budgetOfUser, type PeerBudget } from '../../agent/cluster/rpc/peer-budg
 import { HostedTask } from '../../agent/migration/tasks/hosted-task';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
-import { encodeControl } from '../../agent/platform/native/control';
-import { encodeFrame, FRAME } from '../../agent/platform/native/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
+import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
 import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';
 import { eventually } from '../helpers/eventually';

@@ -1,7 +1,7 @@
 // Encodes the merged cluster-wide /proc (the "view") for the C programs that show the view (decoded in
 // native/cluster-proc/rows.c). The view contains each node's process rows, clock offset and first CPU number,
 // followed by machine-wide files such as meminfo. Pure functions.
-import { encodeControl } from '../../platform/native/control';
+import { encodeControl } from '../../platform/wire/control';
 import {
   joinCpuInfo,
   localStat,

@@ -15,8 +15,8 @@ import {
   encodeControl,
   type ViewFileRequest,
   type ViewReader,
-} from '../../platform/native/control';
-import { encodeFrame, FRAME, FrameReader, HEADER_BYTES, type Frame } from '../../platform/native/frames';
+} from '../../platform/wire/control';
+import { encodeFrame, FRAME, FrameReader, HEADER_BYTES, type Frame } from '../../platform/wire/frames';
 import type { LocalCaller } from '../../platform/native/peer-credentials';
 import { isPrivateKind } from './access';
 import type { ClusterView } from './cluster-view';

@@ -8,8 +8,8 @@ import {
   decodeControl,
   encodeControl,
   type CommandRequest__Output as CommandRequest,
-} from '../../platform/native/control';
-import { encodeFrame, FRAME, FrameReader, HEADER_BYTES } from '../../platform/native/frames';
+} from '../../platform/wire/control';
+import { encodeFrame, FRAME, FrameReader, HEADER_BYTES } from '../../platform/wire/frames';
 import type { LocalCaller } from '../../platform/native/peer-credentials';
 import { RequestBudget } from '../../cluster/rpc/request-budget';
 import { userNames } from '../../platform/linux/user-names';

@@ -5,7 +5,7 @@
 // Processes that inherit one `>` redirection share the file offset, and so append in effect. A restart gives each
 // job a separate offset. Output files are therefore tracked too, and a shared output file gets O_APPEND.
 import { appendedFiles, isAppendMode, isWriteOnly, writtenFiles } from '../../platform/criu/images';
-import type { FileTruncation } from '../../platform/native/control';
+import type { FileTruncation } from '../../platform/wire/control';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import {
   readAppendedLengths,

@@ -8,7 +8,7 @@ import { appendedFiles, writtenFiles } from '../../platform/criu/images';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { findWrittenByOthers } from '../../migration/home/appended-files';
 import { listWritablePaths, splitIntoBatches } from '../../migration/common/open-file-backups';
-import type { RestartPlan } from '../../platform/native/control';
+import type { RestartPlan } from '../../platform/wire/control';
 import type { AgentContext } from '../../context';
 import { ANY_CHANGE_MS, type OtherJobsFiles } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';

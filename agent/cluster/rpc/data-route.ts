@@ -1,7 +1,7 @@
 // The route of a data connection, which a C helper (krg-pages, krg-homefs or krg-netproxy) makes to another
 // node's port without passing through either agent. See docs/design/transport.md.
-import { encodeControl, type NodeAddress } from '../../platform/native/control';
-import { FRAME } from '../../platform/native/frames';
+import { encodeControl, type NodeAddress } from '../../platform/wire/control';
+import { FRAME } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { ClusterNode } from './member-names';
 import { resolveAddress } from './numeric-address';

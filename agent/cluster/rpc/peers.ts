@@ -7,7 +7,7 @@ import { ok, parseNode, refuse, type PeerClient, type Result } from '../../../pr
 import { CALL_LIMITS } from '../../../proto/call-limits';
 import { SMALL_CLUSTER_PEERS } from '../swim/small-cluster';
 import type { Config } from '../../platform/config/config';
-import type { JoinTarget } from '../../platform/native/frames';
+import type { JoinTarget } from '../../platform/wire/frames';
 import type { Identity } from './identity';
 import { isSameHolder, isTrustedKind, kindOf, type ClusterNode, type NamedMember } from './member-names';
 import type { OwnCall } from './own-calls';

@@ -2,7 +2,7 @@
 // connection carries the process's channels (pipes, sockets and terminal) as frames over mutual TLS, and
 // sends pings while idle.
 import { connect, type TLSSocket } from 'node:tls';
-import { encodeFrame, encodeJoin, FRAME, type JoinTarget } from '../../platform/native/frames';
+import { encodeFrame, encodeJoin, FRAME, type JoinTarget } from '../../platform/wire/frames';
 import { FramedSocket } from '../../platform/native/framed-socket';
 import type { NamedMember } from './member-names';
 import { budgetKey, isRestricted, budgetOf, type PeerBudget } from './peer-budget';

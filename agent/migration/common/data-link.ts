@@ -3,8 +3,8 @@
 // and has it open the memory of the migrating processes.
 import type { AgentContext } from '../../context';
 import { describeDialFailure, dialAddress, type DataRoute } from '../../cluster/rpc/data-route';
-import { encodeControl } from '../../platform/native/control';
-import { FRAME } from '../../platform/native/frames';
+import { encodeControl } from '../../platform/wire/control';
+import { FRAME } from '../../platform/wire/frames';
 import { PagesLink } from '../../platform/native/pages-link';
 import type { ProcessRef } from '../../platform/linux/proc/process-ref';
 

@@ -3,7 +3,7 @@
 import type { NetworkSocket } from '../../platform/linux/proc/proc';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import { NO_PROCESS, type ProcessRef } from '../../platform/linux/proc/process-ref';
-import type { ExpectedDescriptor, HandedSocket } from '../../platform/native/control';
+import type { ExpectedDescriptor, HandedSocket } from '../../platform/wire/control';
 
 interface Socket extends Pick<NetworkSocket, 'local' | 'remote'> {
   readonly fd: number;

@@ -5,7 +5,7 @@ import type { TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { NO_PROCESS, processRefs, type ProcessRef } from '../../platform/linux/proc/process-ref';
-import type { SocketOption } from '../../platform/native/control';
+import type { SocketOption } from '../../platform/wire/control';
 import { expectedDescriptor } from './handed-sockets';
 
 type SocketOptions = TreeDescription__Output['socketOptions'];

@@ -16,7 +16,7 @@ import type {
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { LazyProcess } from '../../platform/criu/lazy-pages';
-import { FrameReader, isStateFrame } from '../../platform/native/frames';
+import { FrameReader, isStateFrame } from '../../platform/wire/frames';
 import type { HeldIdentity } from '../preflight/replaced-files';
 
 const STORE_DIRECTORY = 'tree'; // a subdirectory of a checkpoint is never sent or received as an image

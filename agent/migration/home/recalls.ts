@@ -4,8 +4,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Refusal } from '../../../proto';
 import type { AgentContext } from '../../context';
-import { decodeControl, encodeControl } from '../../platform/native/control';
-import { FRAME } from '../../platform/native/frames';
+import { decodeControl, encodeControl } from '../../platform/wire/control';
+import { FRAME } from '../../platform/wire/frames';
 
 const MAPPING_REASON = 'a process on the home node has opened a file that the process has mapped writable';
 const SPECIAL_FILE_REASON =

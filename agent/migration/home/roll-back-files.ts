@@ -1,7 +1,7 @@
 // Rolls back the file changes that a process tree has made since its checkpoint, on the tree's home node. A
 // tree that has migrated since the checkpoint has changes in the undo logs of several file servers.
 import type { FileServerSavepoint } from '../../platform/daemon/record-store';
-import type { Rollback, RollbackResult } from '../../platform/native/control';
+import type { Rollback, RollbackResult } from '../../platform/wire/control';
 
 /**
  * Rolls back the part of each server, most recent server first. No file changes unless all servers have

@@ -7,7 +7,7 @@ import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import { readProcLink, readUptimeMs, TICK_MS, type ProcMap } from '../../platform/linux/proc/proc';
 import { readIpcUsers, readSemaphoreSets, type SemaphoreSet } from '../../platform/linux/proc/sysvipc';
-import { decodeReplies } from '../../platform/native/helper-calls';
+import { decodeReplies } from '../../platform/linux/helper-calls';
 import type { UserFiles } from '../../platform/native/user-files';
 import { waitsForSemaphore } from './blocked-calls';
 import { liveThreadOf } from './process-limits';

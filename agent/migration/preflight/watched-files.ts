@@ -5,7 +5,7 @@ import { refusal, type Refusal } from '../../../proto/errors';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { readMounts, rootOf } from '../../platform/linux/proc/proc';
 import { NO_PROCESS, processRefs } from '../../platform/linux/proc/process-ref';
-import type { WatchesQuery } from '../../platform/native/control';
+import type { WatchesQuery } from '../../platform/wire/control';
 import type { UserFiles } from '../../platform/native/user-files';
 import { kernelDevice } from './kernel-files';
 import type { TreeFacts } from './tree-facts';

@@ -2,8 +2,8 @@
 // FUSE_RELEASE asynchronously, so the server closes those files some time after the tree's processes have ended.
 // Until then, `execve` of such a file fails with ETXTBSY on the home node.
 import { setTimeout as pause } from 'node:timers/promises';
-import { decodeControl, encodeControl } from '../../platform/native/control';
-import { FRAME, type Frame } from '../../platform/native/frames';
+import { decodeControl, encodeControl } from '../../platform/wire/control';
+import { FRAME, type Frame } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 
 // The wait is part of the downtime, and a process that the tree has left behind can keep a file open forever.

@@ -4,8 +4,8 @@
 import { join } from 'node:path';
 import { describeDialFailure, type DataRoute } from '../../cluster/rpc/data-route';
 import { startDaemon } from '../../platform/linux/child-process';
-import { decodeControl, encodeControl } from '../../platform/native/control';
-import { FRAME, type Frame } from '../../platform/native/frames';
+import { decodeControl, encodeControl } from '../../platform/wire/control';
+import { FRAME, type Frame } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { NativeSockets } from '../../platform/native/native-sockets';
 

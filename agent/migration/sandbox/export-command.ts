@@ -1,6 +1,6 @@
 // Runs `krg-homefs export`, which mounts files into the root directory of a restricted file server on the home
 // node (native/homefs/home/export-command.h).
-import { decodeControl, encodeControl, type ExportRequest } from '../../platform/native/control';
+import { decodeControl, encodeControl, type ExportRequest } from '../../platform/wire/control';
 import type { ExportedPath } from './exported-paths';
 import { runHomefsCommand } from './homefs-command';
 

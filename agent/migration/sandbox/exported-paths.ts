@@ -1,7 +1,7 @@
 // Decides which of the home node's files a restricted file server exports, and which of those files the
 // sandbox may write. native/homefs/home/exports.h describes how the kernel enforces the list. No I/O.
 import { refusal, RefusalError } from '../../../proto/errors';
-import type { Export } from '../../platform/native/control';
+import type { Export } from '../../platform/wire/control';
 
 /** A file or directory that a restricted sandbox can reach. */
 export type ExportedPath = Export;

@@ -44,8 +44,8 @@ import {
   type Transport,
   type User,
   type TreeSavepoint,
-} from '../../platform/native/control';
-import { FRAME, type Frame } from '../../platform/native/frames';
+} from '../../platform/wire/control';
+import { FRAME, type Frame } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
 import { DeadlockProbeRelay } from './deadlock-probes';

@@ -2,7 +2,7 @@
 // on the home node, in the krg-netproxy process for the remote node and user. When the process migrates
 // again, the sockets pass to the krg-netproxy for the new node.
 import type { HomeRecord } from '../../platform/daemon/record-store';
-import type { HandedSocket } from '../../platform/native/control';
+import type { HandedSocket } from '../../platform/wire/control';
 import type { UserFiles } from '../../platform/native/user-files';
 import type { FileServers, RunningServer } from './file-servers';
 import { sendArrivalOutcome, type EndpointContext } from './endpoint';

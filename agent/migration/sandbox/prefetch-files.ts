@@ -7,7 +7,7 @@ import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { startProgram } from '../../platform/linux/child-process';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
 import { idsOf } from '../../platform/linux/proc/credentials';
-import { encodeRequest } from '../../platform/native/helper-calls';
+import { encodeRequest } from '../../platform/linux/helper-calls';
 import { holderRef } from './holder';
 
 // Well within the caller's PREPARE_TIMEOUT_MS. The process still runs on the source in the meantime.

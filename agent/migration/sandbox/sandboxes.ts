@@ -13,13 +13,8 @@ import { RecordStore, type SandboxRecord } from '../../platform/daemon/record-st
 import type { GpuFiles } from '../../platform/linux/gpus';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
 import { updateFileWaits, type FileWaits } from '../../../scheduler/load/file-waits';
-import {
-  decodeControl,
-  encodeControl,
-  type HandedSocket,
-  type Transport,
-} from '../../platform/native/control';
-import { FRAME } from '../../platform/native/frames';
+import { decodeControl, encodeControl, type HandedSocket, type Transport } from '../../platform/wire/control';
+import { FRAME } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
 import { sandboxIdFromToken } from './file-servers';

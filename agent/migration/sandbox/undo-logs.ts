@@ -8,7 +8,7 @@ import {
   encodeControl,
   type RollbackResult,
   type UndoRequest,
-} from '../../platform/native/control';
+} from '../../platform/wire/control';
 import { runHomefsCommand } from './homefs-command';
 
 /** Limits the steps before a rollback: the fence, and the dry run on a dead server's log. */

@@ -19,8 +19,8 @@ import {
   type ThreadSyscall,
 } from '../../platform/linux/proc/threads';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import type { CallRepairs, WaitedTime } from '../../platform/native/control';
-import { callHelper, encodeRequest } from '../../platform/native/helper-calls';
+import type { CallRepairs, WaitedTime } from '../../platform/wire/control';
+import { callHelper, encodeRequest } from '../../platform/linux/helper-calls';
 import { sandboxOf } from '../trees/tree-sandbox';
 
 // open, connect, sendto, sendmsg, bind, clone, flock, creat, chroot, openat, unshare, sendmmsg and openat2 on x86-64

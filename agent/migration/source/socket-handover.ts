@@ -8,7 +8,7 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { HomeSocket, TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
-import type { HandedSocket } from '../../platform/native/control';
+import type { HandedSocket } from '../../platform/wire/control';
 import { expectedDescriptor, handedSocket } from '../common/handed-sockets';
 import { toOwner } from '../../platform/linux/proc/credentials';
 import { processRefs } from '../../platform/linux/proc/process-ref';

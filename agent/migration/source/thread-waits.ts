@@ -30,7 +30,7 @@ import {
 import type { SleepTimes } from '../../platform/linux/sleep-times';
 import type { UserFiles } from '../../platform/native/user-files';
 import type { ProcessRef } from '../../platform/linux/proc/process-ref';
-import { toBits64, type ReissuedCall } from '../../platform/native/control';
+import { toBits64, type ReissuedCall } from '../../platform/wire/control';
 import { repairCalls } from './cut-calls';
 
 const NANOSLEEP = 35;

@@ -5,7 +5,7 @@ import type { TreeDescription__Output } from '../../../proto';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
-import type { RestoredSocket } from '../../platform/native/control';
+import type { RestoredSocket } from '../../platform/wire/control';
 import { expectedDescriptor, handedSocket } from '../common/handed-sockets';
 import { findNewHolder, holderRef } from '../sandbox/holder';
 import type { ProcessRef } from '../../platform/linux/proc/process-ref';

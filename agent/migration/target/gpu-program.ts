@@ -1,6 +1,6 @@
 // Tells a program that starts on this node by remote exec which GPUs the program holds. Does no I/O.
 import { formatVisibleGpus } from '../../platform/linux/gpus';
-import { decodeControl, encodeControl } from '../../platform/native/control';
+import { decodeControl, encodeControl } from '../../platform/wire/control';
 import type { GpuAllocation } from '../trees/gpu-allocations';
 
 /** GPU_LIBRARY_DIRECTORY in native/homefs/remote/sandbox.c. */

@@ -32,7 +32,7 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import { laterOffsets, NO_CLOCKS, offsetsFrom, type ClocksUs } from '../../platform/linux/proc/clocks';
 import { readMemory } from '../../platform/linux/proc/machine';
-import { FRAME } from '../../platform/native/frames';
+import { FRAME } from '../../platform/wire/frames';
 import { pagesId, type NativeLink } from '../../platform/native/native-link';
 import { PagesLink } from '../../platform/native/pages-link';
 import { confineDescription } from '../trees/taint';

@@ -5,8 +5,8 @@ import { makePrivateDirectory, removePrivateDirectory } from '../../platform/dae
 import type { TreeRef } from '../protocol/types';
 import type { AgentContext } from '../../context';
 import { endpointDirectory } from '../../platform/native/dispatcher';
-import { encodeControl } from '../../platform/native/control';
-import { FRAME } from '../../platform/native/frames';
+import { encodeControl } from '../../platform/wire/control';
+import { FRAME } from '../../platform/wire/frames';
 import { createFinalDirectory } from '../../platform/criu/pre-dump-rounds';
 import { PagesLink } from '../../platform/native/pages-link';
 import { pagesId } from '../../platform/native/native-link';

@@ -5,7 +5,7 @@ import type { TLSSocket } from 'node:tls';
 import { homeNode } from '../../../proto/pid';
 import { decideJoin } from '../protocol/target-copy';
 import type { AgentContext } from '../../context';
-import { encodeRefused, FRAME, readJoin, type JoinTarget } from '../../platform/native/frames';
+import { encodeRefused, FRAME, readJoin, type JoinTarget } from '../../platform/wire/frames';
 import { budgetOf } from '../../cluster/rpc/peer-budget';
 import { RelaySocket } from '../../cluster/rpc/relay-socket';
 import type { IncomingMigrations } from './incoming-migrations';

@@ -11,8 +11,8 @@ import { isDying } from '../../platform/linux/proc/process-ref';
 import type { InheritedFile } from '../../platform/criu/image-root-opened';
 import { prepareImages } from './prepare-images';
 import { announceLazyMemory, fetchLazyMemory } from './receive-images';
-import { decodeControl, type NotifyFilter } from '../../platform/native/control';
-import { FRAME, type Frame } from '../../platform/native/frames';
+import { decodeControl, type NotifyFilter } from '../../platform/wire/control';
+import { FRAME, type Frame } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import {
   enterPhase,

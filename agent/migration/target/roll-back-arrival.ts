@@ -3,7 +3,7 @@
 import { removePrivateDirectory } from '../../platform/daemon/private-directory';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
-import { FRAME } from '../../platform/native/frames';
+import { FRAME } from '../../platform/wire/frames';
 import { waitForClose, type NativeLink } from '../../platform/native/native-link';
 import type { ExpectedPhase, PausedPhase, IncomingTree, RestoringPhase } from './incoming-tree';
 import { identifyProcesses } from '../../platform/linux/proc/process-ref';

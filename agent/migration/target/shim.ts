@@ -25,8 +25,8 @@ import {
   type NotifyFilter,
   type PlannedChannel,
   type TerminalSettings,
-} from '../../platform/native/control';
-import { FRAME } from '../../platform/native/frames';
+} from '../../platform/wire/control';
+import { FRAME } from '../../platform/wire/frames';
 import { pagesId, waitForClose, type NativeLink } from '../../platform/native/native-link';
 import { readFlockDetection } from '../../platform/linux/guest-namespace';
 import type { ClocksUs } from '../../platform/linux/proc/clocks';

@@ -7,7 +7,7 @@ import { whyOverGuestCap } from '../../../scheduler/rules/owner';
 import type { SchedulerState } from '../../../scheduler/state/state';
 import type { Config } from '../../platform/config/config';
 import { mustRunIdle, whyNotIdle } from '../../platform/linux/idle-priority';
-import { decodeControl } from '../../platform/native/control';
+import { decodeControl } from '../../platform/wire/control';
 
 /** Returns why a workstation does not accept a tree, or undefined. Runs before the source freezes the tree. */
 export function checkWorkstation(

@@ -22,7 +22,7 @@ import type { Config } from '../../platform/config/config';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { claimUid } from '../../platform/linux/visiting-users';
-import { decodeControl, encodeControl, toBits64, type RunAs } from '../../platform/native/control';
+import { decodeControl, encodeControl, toBits64, type RunAs } from '../../platform/wire/control';
 import {
   childResources,
   kernelCredentials,

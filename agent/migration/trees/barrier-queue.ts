@@ -2,7 +2,7 @@
 // program that learns of an event also sees the file changes that preceded the event.
 import { mayQueueGrow } from '../../cluster/rpc/heap-guard';
 import { TimeSlice } from '../../platform/daemon/time-slice';
-import { FRAME, type ReceivedFrame } from '../../platform/native/frames';
+import { FRAME, type ReceivedFrame } from '../../platform/wire/frames';
 import type { Barrier } from '../sandbox/file-barrier';
 
 // Flow control keeps an honest sender far below this limit, except one with very many busy channels.

@@ -6,7 +6,7 @@ import type { AgentContext } from '../../context';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import { whyNotIdle } from '../../platform/linux/idle-priority';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import type { AttributeChange, TargetResult } from '../../platform/native/control';
+import type { AttributeChange, TargetResult } from '../../platform/wire/control';
 import { setAttributes } from '../../platform/native/procctl';
 import { enclosingGuestOf } from './nested-trees';
 

@@ -4,7 +4,7 @@
 import { EventEmitter } from 'node:events';
 import { awakeMs } from '../../platform/daemon/awake-clock';
 import { attempt } from '../../platform/linux/proc/proc';
-import { decodeControl } from '../../platform/native/control';
+import { decodeControl } from '../../platform/wire/control';
 import {
   encodeFrame,
   FRAME,
@@ -12,7 +12,7 @@ import {
   isStateFrame,
   readExit,
   type ReceivedFrame,
-} from '../../platform/native/frames';
+} from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { GuestRecord, SandboxRecord } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';

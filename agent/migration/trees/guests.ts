@@ -10,7 +10,7 @@ import { Guest, type HelperCheck } from './guest';
 import { describeKill, watchRunning } from './job-kills';
 import type { CgroupLimits } from '../../platform/linux/cgroup-limits';
 import { Cgroups } from '../../platform/linux/cgroups';
-import { FRAME } from '../../platform/native/frames';
+import { FRAME } from '../../platform/wire/frames';
 import type { Journal, Logger } from '../../platform/daemon/log';
 import { attempt } from '../../platform/linux/proc/proc';
 import { pagesId, waitForClose, type NativeLink } from '../../platform/native/native-link';

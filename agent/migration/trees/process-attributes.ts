@@ -4,7 +4,7 @@ import type { AttributeChanges } from '../../../proto';
 import type { ProcessAttributes } from '../../platform/daemon/record-store';
 import { readStatText } from '../../platform/linux/proc/exec-locked-entries';
 import { attempt, readProcFile } from '../../platform/linux/proc/read-text';
-import type { Bits64, ResourceSettings } from '../../platform/native/control';
+import type { Bits64, ResourceSettings } from '../../platform/wire/control';
 import { kernelResources } from '../../platform/native/program-credentials';
 import { RESET_ON_FORK } from '../../platform/linux/proc/proc';
 

@@ -2,7 +2,7 @@
 // flow-control window of each channel, but an untrusted node or a user's deputy can send anything.
 import { mayQueueGrow } from '../../cluster/rpc/heap-guard';
 import type { FramedSocket } from '../../platform/native/framed-socket';
-import { FRAME, routeOf, type Frame, type ReceivedFrame } from '../../platform/native/frames';
+import { FRAME, routeOf, type Frame, type ReceivedFrame } from '../../platform/wire/frames';
 
 const BYTES_PER_CHANNEL = 1 << 20; // WINDOW_BYTES of native/streams/channel.h
 const BASE_BYTES = 4 << 20; // a queued frame also keeps its neighbors in memory

@@ -13,7 +13,7 @@ import { formatAge } from '../../../cli/format/time';
 import { printable } from '../../../proto/printable';
 import { isSignalNumber } from '../../platform/criu/image-signals';
 import { awakeMs } from '../../platform/daemon/awake-clock';
-import { decodeControl, encodeControl } from '../../platform/native/control';
+import { decodeControl, encodeControl } from '../../platform/wire/control';
 import {
   FRAME,
   isEndToEnd,
@@ -22,7 +22,7 @@ import {
   readRefused,
   routeOf,
   type ReceivedFrame,
-} from '../../platform/native/frames';
+} from '../../platform/wire/frames';
 import type { Logger } from '../../platform/daemon/log';
 import { waitForClose, type NativeLink } from '../../platform/native/native-link';
 import {

@@ -19,7 +19,7 @@ import type { RelayBarriers } from '../sandbox/tree-barriers';
 import { isSignalExit, RemoteTree, type FailureTimeouts } from './remote-tree';
 import { DeferredWrites } from '../../platform/daemon/deferred-writes';
 import type { Journal, Logger } from '../../platform/daemon/log';
-import { describeStatus } from '../../platform/native/frames';
+import { describeStatus } from '../../platform/wire/frames';
 import { AppendedFiles } from '../../platform/native/open-files';
 import type { NativeSockets } from '../../platform/native/native-sockets';
 import { hasCapability } from '../../../proto/capabilities';

@@ -3,7 +3,7 @@
 // offset from the images, and CRIU inherits the descriptor.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ReopenedFile } from '../native/control';
+import type { ReopenedFile } from '../wire/control';
 import type { FoundFile } from '../native/user-files';
 import {
   changeEntries,

@@ -3,7 +3,7 @@
 // peers that CRIU must not act on at restore.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ChannelSocket, RawSocketOption } from '../native/control';
+import type { ChannelSocket, RawSocketOption } from '../wire/control';
 import {
   bytesIn,
   changeEntries,

@@ -4,7 +4,7 @@
 import { constants, existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { bytesOf } from '../../../proto/byte-text';
-import { type WindowSize } from '../native/control';
+import { type WindowSize } from '../wire/control';
 import { NumberMap, NumberSet } from '../../../proto/number-set';
 import {
   bytesIn,

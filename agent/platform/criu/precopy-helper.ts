@@ -5,8 +5,8 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { settlesWithin } from '../daemon/bounded-wait';
 import { startProgram, type Program } from '../linux/child-process';
-import { decodeControl, encodeControl } from '../native/control';
-import { encodeFrame, FRAME, FrameReader, type Frame } from '../native/frames';
+import { decodeControl, encodeControl } from '../wire/control';
+import { encodeFrame, FRAME, FrameReader, type Frame } from '../wire/frames';
 import type { ProcessRef } from '../linux/proc/process-ref';
 
 const EXIT_TIMEOUT_MS = 5000;

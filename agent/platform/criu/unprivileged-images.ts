@@ -22,7 +22,7 @@ import {
   type Field,
 } from './image-format';
 import { RESTORE_LOG } from './criu';
-import { type CriuPlan } from '../native/control';
+import { type CriuPlan } from '../wire/control';
 import { clearTerminalOwners } from './images';
 
 // Root's CRIU caches its kernel probe results in this file. Probing takes about 25 ms.

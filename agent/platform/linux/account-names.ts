@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { Config } from '../config/config';
 import { isInAccountList, EVERYBODY, type AccountNames } from '../config/account-list';
-import { callHelper, encodeRequest } from '../native/helper-calls';
+import { callHelper, encodeRequest } from './helper-calls';
 import { ProgramFailure } from './child-process';
 
 const CACHE_TTL_MS = 10_000;

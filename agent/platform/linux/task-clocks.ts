@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { settlesWithin } from '../daemon/bounded-wait';
 import { TimeSlice } from '../daemon/time-slice';
-import { callHelper, encodeRequest } from '../native/helper-calls';
+import { callHelper, encodeRequest } from './helper-calls';
 import { readLockedFile } from './proc/exec-locked-entries';
 import { listTasks } from './proc/proc';
 import { attempt, readProcFile } from './proc/read-text';

@@ -12,8 +12,8 @@ import { whyNotListed } from '../linux/account-names';
 import { ProgramFailure } from '../linux/child-process';
 import type { FileUser } from '../linux/proc/credentials';
 import { subordinateArrivalReason } from '../linux/subordinate-ids';
-import type { AccountQuery } from './control';
-import { callHelper, encodeRequest } from './helper-calls';
+import type { AccountQuery } from '../wire/control';
+import { callHelper, encodeRequest } from '../linux/helper-calls';
 
 const CACHE_TTL_MS = 5_000;
 const LOOKUP_TIMEOUT_MS = 4_000; // shorter than the timeouts of the calls that wait for the lookup

@@ -7,7 +7,7 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Logger } from '../daemon/log';
 import { captureStderr, spawn } from '../linux/child-process';
-import { FRAME } from './frames';
+import { FRAME } from '../wire/frames';
 import { describeExit, HelperRestarts } from './helper-restarts';
 import { fromIpcMessage, toIpcMessage } from './ipc-frames';
 

@@ -8,9 +8,9 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { ProgramTimes } from '../../../scheduler/load/program-lifetimes';
 import { captureStderr, spawn } from '../linux/child-process';
-import { decodeControl, encodeControl } from './control';
+import { decodeControl, encodeControl } from '../wire/control';
 import { FramedSocket } from './framed-socket';
-import { FRAME, type Frame } from './frames';
+import { FRAME, type Frame } from '../wire/frames';
 
 const CHANNEL = 3; // krg-exec-watch's descriptor for the connection to the agent
 const READY_TIMEOUT_MS = 2_000;

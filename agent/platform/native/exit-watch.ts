@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { settlesWithin } from '../daemon/bounded-wait';
 import { spawn } from '../linux/child-process';
 import type { StartedProcess } from '../linux/proc/process-ref';
-import { decodeControl, type WatchEvent } from './control';
-import { FrameReader } from './frames';
-import { encodeRequest } from './helper-calls';
+import { decodeControl, type WatchEvent } from '../wire/control';
+import { FrameReader } from '../wire/frames';
+import { encodeRequest } from '../linux/helper-calls';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 
 /** A helper that does not respond must not keep programs from starting. */

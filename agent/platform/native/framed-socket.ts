@@ -3,7 +3,7 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { coalesceQueuedChunks } from '../daemon/coalesce-chunks';
-import { encodeFrame, FRAME, FrameReader, type ReceivedFrame } from './frames';
+import { encodeFrame, FRAME, FrameReader, type ReceivedFrame } from '../wire/frames';
 import { collectGarbage } from '../daemon/garbage-collector';
 import { Throttle, type TimeBudget } from '../daemon/throttle';
 

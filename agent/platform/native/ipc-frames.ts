@@ -1,6 +1,6 @@
 // Converts between frames and the messages of a Node.js IPC channel, on which krg-listener and krg-dispatch pass
 // sockets to the agent. The other end is native/lib/node-ipc.c. Does no I/O.
-import type { Frame } from './frames';
+import type { Frame } from '../wire/frames';
 
 /** Returns the argument for `ChildProcess.send()`: the frame's type and payload in hexadecimal. */
 export function toIpcMessage(type: number, payload: Buffer = Buffer.alloc(0)): string {

@@ -2,8 +2,8 @@
 // lacks (native/init/kill-relay.h). agent/api/processes/guest-kills.ts performs the calls.
 import { guestRange } from '../../../proto/pid';
 import type { SupervisedNamespace } from '../linux/guest-namespace';
-import { decodeControl, encodeControl, type NotifyFilter, type Outputs } from './control';
-import { FRAME } from './frames';
+import { decodeControl, encodeControl, type NotifyFilter, type Outputs } from '../wire/control';
+import { FRAME } from '../wire/frames';
 import type { NativeLink } from './native-link';
 import type { NativeSockets } from './native-sockets';
 

@@ -1,7 +1,7 @@
 // The agent's connection to one of krg's long-lived C helpers, such as a deputy, a shim or krg-pages
 // (docs/reference/native-protocol.md). The owner of a link is responsible for reconnecting.
 import { FramedSocket } from './framed-socket';
-import type { Frame } from './frames';
+import type { Frame } from '../wire/frames';
 
 /** A framed socket on which a caller can wait for a particular frame. */
 export class NativeLink extends FramedSocket {

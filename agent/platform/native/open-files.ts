@@ -4,8 +4,8 @@
 import { join } from 'node:path';
 import { captureStderr, spawn } from '../linux/child-process';
 import type { ChannelPlan } from './channel';
-import { encodeFrame, FRAME } from './frames';
-import { encodeRequest } from './helper-calls';
+import { encodeFrame, FRAME } from '../wire/frames';
+import { encodeRequest } from '../linux/helper-calls';
 import type { UserFiles } from './user-files';
 import type { ProcessRef } from '../linux/proc/process-ref';
 

@@ -4,8 +4,8 @@
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { startDaemon } from '../linux/child-process';
-import { decodeControl, encodeControl } from './control';
-import { FRAME, type Frame } from './frames';
+import { decodeControl, encodeControl } from '../wire/control';
+import { FRAME, type Frame } from '../wire/frames';
 import type { NativeLink } from './native-link';
 import type { NativeSockets } from './native-sockets';
 

@@ -1,8 +1,8 @@
 // The agent's client for krg-procctl (native/procctl/main.c), which acts on processes with a user's credentials, so
 // that the kernel checks the permissions. All PIDs are in the agent's PID namespace.
 import { join } from 'node:path';
-import type { AttributeRequest, PriorityRequest, SignalRequest, TargetResult } from './control';
-import { callHelper, encodeRequest } from './helper-calls';
+import type { AttributeRequest, PriorityRequest, SignalRequest, TargetResult } from '../wire/control';
+import { callHelper, encodeRequest } from '../linux/helper-calls';
 
 /** Signals processes or groups, and returns one result per ID. Rejects if the helper fails or times out. */
 export async function sendSignals(

@@ -13,7 +13,7 @@ import {
   type PrivilegedState,
   type ProgramState__Output,
   type ResourceSettings,
-} from './control';
+} from '../wire/control';
 import { HARMLESS_CAPABILITIES } from '../linux/proc/credentials';
 import type { ProcessSnapshot } from '../linux/proc/process-snapshot';
 import { RESET_ON_FORK } from '../linux/proc/proc';

@@ -8,8 +8,8 @@ import { ConnectionCounter, type LocalCaller, type Peer } from './peer-credentia
 import { captureStderr, spawn } from '../linux/child-process';
 import { holdsSocket, pinProcInode, readStartTicksOf } from '../linux/proc/process-ref';
 import type { Logger } from '../daemon/log';
-import { decodeControl, type PassedConnection } from './control';
-import { FRAME } from './frames';
+import { decodeControl, type PassedConnection } from '../wire/control';
+import { FRAME } from '../wire/frames';
 import { describeExit, HelperRestarts } from './helper-restarts';
 import { fromIpcMessage } from './ipc-frames';
 import { unlessOutOfDescriptors } from '../linux/proc/read-text';

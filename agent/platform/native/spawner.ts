@@ -11,8 +11,8 @@ import type { Program, ProgramExit, ProgramOptions, StartProgram } from '../linu
 import { readStat } from '../linux/proc/proc';
 import { FramedSocket } from './framed-socket';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
-import { decodeControl, encodeControl, type Spawned__Output } from './control';
-import { FRAME, MAX_FRAME_BYTES, type Frame } from './frames';
+import { decodeControl, encodeControl, type Spawned__Output } from '../wire/control';
+import { FRAME, MAX_FRAME_BYTES, type Frame } from '../wire/frames';
 
 const CHANNEL = 3; // krg-spawn's descriptor for the connection to the agent
 const POLL_INTERVAL_MS = 50;

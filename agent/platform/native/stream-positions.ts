@@ -4,8 +4,8 @@
 // docs/design/fault-tolerance.md.
 import type { StreamPosition } from '../daemon/record-store';
 import { MAX_CHANNELS } from './channel';
-import { decodeControl } from './control';
-import { FRAME, FrameReader } from './frames';
+import { decodeControl } from '../wire/control';
+import { FRAME, FrameReader } from '../wire/frames';
 
 // The bytes of a ChannelState besides its data. Padding with repeated fields would be slow to decode.
 const MAX_OVERHEAD_BYTES = 128;

@@ -1,6 +1,6 @@
 // The commands of krg-user-files that `UserFiles.run` executes, and the request message of each command. See
 // docs/reference/native-protocol.md.
-import { encodeControl, type Inputs } from './control';
+import { encodeControl, type Inputs } from '../wire/control';
 
 const REQUEST_NAMES = {
   locks: 'LockHandover',

@@ -19,9 +19,9 @@ import {
   type PathsQuery,
   type SocketFilesQuery,
   type WatchesQuery,
-} from './control';
+} from '../wire/control';
 import type { ChannelPlan } from './channel';
-import { encodeFrame, FRAME, FrameReader, type Frame } from './frames';
+import { encodeFrame, FRAME, FrameReader, type Frame } from '../wire/frames';
 import { describeExit, HelperRestarts, type CrashLog } from './helper-restarts';
 import { ProcMemoryReader, type MemoryFile } from './proc-memory-reader';
 import { SecurityLabels } from './security-labels';

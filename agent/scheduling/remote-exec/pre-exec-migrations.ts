@@ -12,7 +12,7 @@ import { readProcLink, readStat } from '../../platform/linux/proc/proc';
 import type { Caller } from '../../platform/native/peer-credentials';
 import type { CapabilityChanger, Migrator } from '../../migration/common/operations';
 import type { AgentContext } from '../../context';
-import { encodeFrame, FRAME } from '../../platform/native/frames';
+import { encodeFrame, FRAME } from '../../platform/wire/frames';
 import type { RunClient } from './run-client';
 import type { RunRequest } from './run-request';
 import { refusalIn } from '../../cluster/rpc/peer-client';

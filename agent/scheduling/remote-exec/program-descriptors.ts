@@ -20,7 +20,7 @@ import {
   type Direction,
   type ProcessFd,
 } from '../../platform/native/channel';
-import type { LaunchDescriptor } from '../../platform/native/control';
+import type { LaunchDescriptor } from '../../platform/wire/control';
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import { queueContentsReason } from '../../migration/preflight/socket-queues';
 

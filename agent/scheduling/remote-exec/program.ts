@@ -6,7 +6,7 @@ import {
   encodeControl,
   type LaunchClaims__Output,
   type LaunchDescriptor,
-} from '../../platform/native/control';
+} from '../../platform/wire/control';
 import type { VerifiedLaunch } from '../../platform/native/program-credentials';
 
 const COMM_BYTES = 15; // the kernel's TASK_COMM_LEN, without the NUL

@@ -3,8 +3,8 @@
 import { ok, refuse, type Result } from '../../../proto';
 import { decodeClaims, summarizeProgram, type ProgramSpec } from './program';
 import { withKernelCredentials } from '../../platform/native/program-credentials';
-import { decodeControl } from '../../platform/native/control';
-import { FRAME } from '../../platform/native/frames';
+import { decodeControl } from '../../platform/wire/control';
+import { FRAME } from '../../platform/wire/frames';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import { hasMemoryFor } from '../../cluster/rpc/heap-guard';

@@ -2,7 +2,7 @@
 // byte blocks, with size limits and timeouts.
 import type { Socket } from 'node:net';
 import { appendChunk } from '../../migration/tasks/chunk-buffer';
-import { HEADER_BYTES, type Frame } from '../../platform/native/frames';
+import { HEADER_BYTES, type Frame } from '../../platform/wire/frames';
 
 const MAX_REQUEST_BYTES = 4 << 10; // fits a request that lists all node names
 // Exceeds the kernel's limit for arguments and environment, which is three quarters of an 8 MiB stack.

@@ -6,7 +6,7 @@ import { mayRunOn, formatNodeSets, withNodes, type NodeSets } from '../../../pro
 import { parseNodeList } from '../../../proto/node-list';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import { type RunOptions } from '../../platform/native/control';
+import { type RunOptions } from '../../platform/wire/control';
 import type { NodeLocalResources } from '../../platform/daemon/record-store';
 
 // `distant` marks a process that krg-exec-watch has redirected into krgrun, for which a node is already

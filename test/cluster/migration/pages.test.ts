@@ -6,8 +6,8 @@
 // The tests cover memory contents, changes that the program makes to its mappings during the transfer, and
 // failures.
 import { join } from 'node:path';
-import { decodeControl, encodeControl } from '../../../agent/platform/native/control';
-import { FRAME } from '../../../agent/platform/native/frames';
+import { decodeControl, encodeControl } from '../../../agent/platform/wire/control';
+import { FRAME } from '../../../agent/platform/wire/frames';
 import { preambleFor } from '../../helpers/cluster-port';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, scratchDirectory } from '../../helpers/migration';

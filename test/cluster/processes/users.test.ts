@@ -1,6 +1,6 @@
 // Tests what users other than root may do and see, from every node.
-import { decodeControl } from '../../../agent/platform/native/control';
-import { FRAME, HEADER_BYTES } from '../../../agent/platform/native/frames';
+import { decodeControl } from '../../../agent/platform/wire/control';
+import { FRAME, HEADER_BYTES } from '../../../agent/platform/wire/frames';
 import { refusalStderr } from '../../helpers/refusal-matchers';
 import { formatRefusal, refusal } from '../../../proto/errors';
 import {

@@ -2,7 +2,7 @@
 // The result must not depend on how the stream is divided into chunks. A frame that passes the check for a
 // shim or a deputy must be safe to route, and must name only the sender's own process.
 //
-// Covers: agent/cluster/rpc/grpc-framing.ts agent/platform/native/frames.ts
+// Covers: agent/cluster/rpc/grpc-framing.ts agent/platform/wire/frames.ts
 // Explores: agent/migration/trees/relay-window.ts
 import assert from 'node:assert/strict';
 import { MessageSplitter } from '../../../agent/cluster/rpc/grpc-framing';
@@ -18,7 +18,7 @@ import {
   readRefused,
   routeOf,
   type ReceivedFrame,
-} from '../../../agent/platform/native/frames';
+} from '../../../agent/platform/wire/frames';
 import { FuzzInput, unlessRejected, type FuzzTarget } from '../input';
 
 const [PID, CHANNEL] = [1, 1];

@@ -9,7 +9,7 @@ import assert from 'node:assert/strict';
 import { ClusterView } from '../../../agent/api/procfs/cluster-view';
 import { decodeRow, encodeRow, splitRows } from '../../../agent/api/procfs/row-format';
 import { decodeMessage } from '../../../agent/cluster/rpc/gate';
-import { decodeControl } from '../../../agent/platform/native/control';
+import { decodeControl } from '../../../agent/platform/wire/control';
 import { packageDefinition, type ProcViewReply } from '../../../proto';
 import { homeOf } from '../../../proto/pid';
 import { FuzzInput, GUEST, UNTRUSTED, type FuzzTarget } from '../input';

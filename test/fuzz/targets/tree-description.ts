@@ -5,15 +5,15 @@
 // Covers: agent/migration/common/sanitize-description.ts agent/migration/target/socket-syntax.ts
 // Covers: agent/platform/native/stream-positions.ts proto/owner.ts
 // Explores: agent/migration/common/tree-manifest.ts proto/capability-cgroup.ts
-// Explores: agent/platform/native/control.ts
+// Explores: agent/platform/wire/control.ts
 import assert from 'node:assert/strict';
 import { Root } from 'protobufjs/light';
 import { applyHomeRecord, type RecordedTree } from '../../../agent/migration/common/sanitize-description';
 import { ManifestReceiver } from '../../../agent/migration/common/tree-manifest';
 import { startLaunch } from '../../../agent/migration/target/shim';
 import { assertSocketSyntax } from '../../../agent/migration/target/socket-syntax';
-import { encodeFrame, FRAME } from '../../../agent/platform/native/frames';
-import { decodeControl } from '../../../agent/platform/native/control';
+import { encodeFrame, FRAME } from '../../../agent/platform/wire/frames';
+import { decodeControl } from '../../../agent/platform/wire/control';
 import { readStreamPositions } from '../../../agent/platform/native/stream-positions';
 import {
   ownerOf,

@@ -11,8 +11,8 @@ import { uncheckedCaller } from '../../../../../agent/platform/native/peer-crede
 import { unary } from '../../../../../agent/cluster/rpc/handlers';
 import { CommandServer } from '../../../../../agent/api/services/command-server';
 import { guardRootOnly } from '../../../../../agent/api/services/local-authorization';
-import { decodeControl, encodeControl } from '../../../../../agent/platform/native/control';
-import { encodeFrame, FRAME, FrameReader } from '../../../../../agent/platform/native/frames';
+import { decodeControl, encodeControl } from '../../../../../agent/platform/wire/control';
+import { encodeFrame, FRAME, FrameReader } from '../../../../../agent/platform/wire/frames';
 import type { LocalHandlers, ProcessList } from '../../../../../proto';
 import { sampleNode } from '../../../cli/standalone/samples';
 import { methodsOf } from '../../../../helpers/peer-server';

@@ -30,7 +30,7 @@ import { RelaySocket } from '../../../../../agent/cluster/rpc/relay-socket';
 import type { NamedMember } from '../../../../../agent/cluster/rpc/member-names';
 import { signRemoval } from '../../../../../agent/cluster/rpc/roster-entries';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
-import { FRAME, readRefused } from '../../../../../agent/platform/native/frames';
+import { FRAME, readRefused } from '../../../../../agent/platform/wire/frames';
 import { alias } from '../../../../../proto/pid';
 import {
   callUnary,

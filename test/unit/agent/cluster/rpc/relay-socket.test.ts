@@ -14,7 +14,7 @@ import {
   readJoin,
   readRefused,
   type ReceivedFrame,
-} from '../../../../../agent/platform/native/frames';
+} from '../../../../../agent/platform/wire/frames';
 import { bindPort, listenForPeers, type PeerListener } from '../../../../../agent/cluster/rpc/peer-listener';
 import { RelaySocket } from '../../../../../agent/cluster/rpc/relay-socket';
 import type { TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';

@@ -1,5 +1,5 @@
 // Tests the transfer of the manifest of a migrating process tree.
-import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
+import { encodeFrame, FRAME } from '../../../../../agent/platform/wire/frames';
 import { ManifestReceiver, sendManifest } from '../../../../../agent/migration/common/tree-manifest';
 import type { TransferEnd } from '../../../../../proto';
 import { validateMessage } from '../../../../../proto/validate';

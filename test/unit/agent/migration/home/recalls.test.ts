@@ -1,7 +1,7 @@
 // Tests how the home node answers a file server that needs a process tree to return home.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { serveRecalls } from '../../../../../agent/migration/home/recalls';
-import { encodeControl } from '../../../../../agent/platform/native/control';
+import { encodeControl } from '../../../../../agent/platform/wire/control';
 import { cannotMigrate, refusal } from '../../../../../proto/errors';
 
 // A report of the refusal makes the program's held call fail with EREMOTE.

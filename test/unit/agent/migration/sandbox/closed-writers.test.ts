@@ -1,6 +1,6 @@
 // Tests that the wait for a file server's written files always ends, because the wait is part of the downtime.
 import { awaitClosedWriters } from '../../../../../agent/migration/sandbox/closed-writers';
-import { encodeControl } from '../../../../../agent/platform/native/control';
+import { encodeControl } from '../../../../../agent/platform/wire/control';
 
 const PID = 7;
 

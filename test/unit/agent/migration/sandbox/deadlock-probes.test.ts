@@ -1,7 +1,7 @@
 // Tests which file servers receive a deadlock probe.
 import { EventEmitter } from 'node:events';
 import { DeadlockProbeRelay } from '../../../../../agent/migration/sandbox/deadlock-probes';
-import { FRAME } from '../../../../../agent/platform/native/frames';
+import { FRAME } from '../../../../../agent/platform/wire/frames';
 import type { NativeLink } from '../../../../../agent/platform/native/native-link';
 
 class FakeLink extends EventEmitter {

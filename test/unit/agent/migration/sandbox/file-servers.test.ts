@@ -4,8 +4,8 @@ import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stopEndpoint } from '../../../../../agent/migration/sandbox/endpoint';
 import { FileServers } from '../../../../../agent/migration/sandbox/file-servers';
-import { decodeControl, encodeControl } from '../../../../../agent/platform/native/control';
-import { FRAME } from '../../../../../agent/platform/native/frames';
+import { decodeControl, encodeControl } from '../../../../../agent/platform/wire/control';
+import { FRAME } from '../../../../../agent/platform/wire/frames';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
 // A fake file server that replies with the highest savepoint that it has seen.

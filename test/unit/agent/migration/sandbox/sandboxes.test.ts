@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import * as endpoint from '../../../../../agent/migration/sandbox/endpoint';
 import { Sandboxes } from '../../../../../agent/migration/sandbox/sandboxes';
-import { encodeControl } from '../../../../../agent/platform/native/control';
+import { encodeControl } from '../../../../../agent/platform/wire/control';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
 jest.mock('../../../../../agent/migration/sandbox/endpoint');

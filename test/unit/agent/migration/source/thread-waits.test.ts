@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { resumeWaitsLocally, type ThreadWait } from '../../../../../agent/migration/source/thread-waits';
-import { decodeControl } from '../../../../../agent/platform/native/control';
-import { FrameReader } from '../../../../../agent/platform/native/frames';
+import { decodeControl } from '../../../../../agent/platform/wire/control';
+import { FrameReader } from '../../../../../agent/platform/wire/frames';
 import { printReply } from '../../../../helpers/fake-helper';
 
 const EPOLL_WAIT = 232;

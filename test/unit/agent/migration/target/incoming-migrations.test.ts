@@ -5,7 +5,7 @@ import { totalmem } from 'node:os';
 import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import type { GuestRecord } from '../../../../../agent/platform/daemon/record-store';
 import { IncomingMigrations } from '../../../../../agent/migration/target/incoming-migrations';
-import { FRAME } from '../../../../../agent/platform/native/frames';
+import { FRAME } from '../../../../../agent/platform/wire/frames';
 import type { NativeLink } from '../../../../../agent/platform/native/native-link';
 
 const PID = (2 << 16) + 100; // the home node is node 2

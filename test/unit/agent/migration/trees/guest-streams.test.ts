@@ -1,7 +1,7 @@
 // Tests that a guest's streams resume after a dump, also under a shim that an older build has started.
 import { EventEmitter } from 'node:events';
 import { Guest } from '../../../../../agent/migration/trees/guest';
-import { FRAME } from '../../../../../agent/platform/native/frames';
+import { FRAME } from '../../../../../agent/platform/wire/frames';
 
 /** Imitates the replies of native/shim/main.c, starting with detached streams. */
 function detachedShim(answersReattach: boolean): EventEmitter {

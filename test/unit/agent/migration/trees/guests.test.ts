@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { Guests } from '../../../../../agent/migration/trees/guests';
 import { Cgroups } from '../../../../../agent/platform/linux/cgroups';
 import { findCgroup2Mount } from '../../../../../agent/platform/linux/proc/proc';
-import { FRAME } from '../../../../../agent/platform/native/frames';
+import { FRAME } from '../../../../../agent/platform/wire/frames';
 import { eventually } from '../../../../helpers/eventually';
 
 jest.mock<object>('../../../../../agent/platform/linux/proc/proc', () => ({

@@ -3,8 +3,8 @@ import { EventEmitter } from 'node:events';
 import { describeHomeKill } from '../../../../../agent/checkpoint/jobs/home-kills';
 import { Guest } from '../../../../../agent/migration/trees/guest';
 import { describeKill } from '../../../../../agent/migration/trees/job-kills';
-import { encodeControl } from '../../../../../agent/platform/native/control';
-import { encodeFrame, FRAME, FrameReader } from '../../../../../agent/platform/native/frames';
+import { encodeControl } from '../../../../../agent/platform/wire/control';
+import { encodeFrame, FRAME, FrameReader } from '../../../../../agent/platform/wire/frames';
 
 const KILLED = 9;
 const CHILD_KILLED = 137 << 8;

@@ -6,8 +6,8 @@ import { RemoteTree } from '../../../../../agent/migration/trees/remote-tree';
 import { RemoteTrees } from '../../../../../agent/migration/trees/remote-trees';
 import { StoppedDeputies } from '../../../../../agent/migration/trees/stopped-deputies';
 import { readProcLink, readStat } from '../../../../../agent/platform/linux/proc/proc';
-import { encodeControl } from '../../../../../agent/platform/native/control';
-import { encodeFrame, FRAME, ReceivedFrame } from '../../../../../agent/platform/native/frames';
+import { encodeControl } from '../../../../../agent/platform/wire/control';
+import { encodeFrame, FRAME, ReceivedFrame } from '../../../../../agent/platform/wire/frames';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
 jest.mock('../../../../../agent/platform/linux/proc/proc', () => ({

@@ -1,5 +1,5 @@
 // Tests the encoding of the control messages between the agent and the C programs.
-import { decodeControl, encodeControl } from '../../../../../agent/platform/native/control';
+import { decodeControl, encodeControl } from '../../../../../agent/platform/wire/control';
 
 test.each([undefined, null, NaN, -1, 0.5, 2 ** 32, '1000'])('does not encode %p as a user ID', (uid) => {
   const user = { uid: uid as number, gid: 1 };

@@ -11,7 +11,7 @@ import {
   readExit,
   routeOf,
   type ReceivedFrame,
-} from '../../../../../agent/platform/native/frames';
+} from '../../../../../agent/platform/wire/frames';
 
 test('reassembles frames however the byte stream is split', () => {
   const bytes = Buffer.concat([

@@ -2,7 +2,7 @@
 // frames, and closing.
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
+import { encodeFrame, FRAME } from '../../../../../agent/platform/wire/frames';
 import { NativeLink } from '../../../../../agent/platform/native/native-link';
 
 let server: Server;

@@ -2,7 +2,7 @@
 // kernel reports override the values that the calling process claims.
 import { withKernelCredentials } from '../../../../../agent/platform/native/program-credentials';
 import type { ProcessSnapshot } from '../../../../../agent/platform/linux/proc/process-snapshot';
-import { toBits64 } from '../../../../../agent/platform/native/control';
+import { toBits64 } from '../../../../../agent/platform/wire/control';
 import { launchClaims, NO_BITS, programState } from '../../../../helpers/launch-claims';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 

@@ -1,7 +1,7 @@
 // Tests extracting the stream positions at a checkpoint from the STATE frames of the shim, the process that
 // relays the streams of a migrated process on the remote node.
-import { encodeControl, type BufferedData } from '../../../../../agent/platform/native/control';
-import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
+import { encodeControl, type BufferedData } from '../../../../../agent/platform/wire/control';
+import { encodeFrame, FRAME } from '../../../../../agent/platform/wire/frames';
 import { readStreamPositions } from '../../../../../agent/platform/native/stream-positions';
 
 const buffered = (offset: number, text: string): BufferedData => ({

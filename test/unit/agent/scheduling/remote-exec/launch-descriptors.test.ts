@@ -18,7 +18,7 @@ import {
   decodeControl,
   encodeControl,
   type ProgramState__Output,
-} from '../../../../../agent/platform/native/control';
+} from '../../../../../agent/platform/wire/control';
 import { launchClaims, NO_BITS, programState } from '../../../../helpers/launch-claims';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 

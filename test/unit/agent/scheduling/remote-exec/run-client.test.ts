@@ -2,7 +2,7 @@
 // client is untrusted, because any local program can connect.
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
+import { encodeFrame, FRAME } from '../../../../../agent/platform/wire/frames';
 import { RunClient } from '../../../../../agent/scheduling/remote-exec/run-client';
 
 const TIMEOUT_MS = 3000;

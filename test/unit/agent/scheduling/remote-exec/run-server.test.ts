@@ -14,8 +14,8 @@ import { findLeastLoadedNode } from '../../../../../agent/scheduling/balancing/b
 import { PreExecMigrations } from '../../../../../agent/scheduling/remote-exec/pre-exec-migrations';
 import { choosePlacementSource } from '../../../../../agent/scheduling/remote-exec/run-request';
 import { RunServer } from '../../../../../agent/scheduling/remote-exec/run-server';
-import { decodeControl, type RunOptions } from '../../../../../agent/platform/native/control';
-import { encodeFrame, FRAME, HEADER_BYTES } from '../../../../../agent/platform/native/frames';
+import { decodeControl, type RunOptions } from '../../../../../agent/platform/wire/control';
+import { encodeFrame, FRAME, HEADER_BYTES } from '../../../../../agent/platform/wire/frames';
 import { ok, refuse, type Result } from '../../../../../proto';
 import { ANYWHERE } from '../../../../../proto/node-sets';
 import { runFrame } from '../../../../helpers/run-options';

@@ -1,12 +1,12 @@
 // Encodes and decodes the control messages between the agent and krg's C programs. proto/native/control.proto
 // defines the messages, and names the frame type that carries each message. Does no I/O.
-import { Enum, Root, Type, type Field, type INamespace } from 'protobufjs/light';
+import { Enum, Root, Type, type Field } from 'protobufjs/light';
 import { DEFINITIONS, type Bits64, type Inputs, type Outputs } from '../../../proto/generated/control';
 import { NameReader, NameWriter } from '../../../proto/name-codec';
 
 export type * from '../../../proto/generated/control';
 
-const root = Root.fromJSON(DEFINITIONS as INamespace).resolveAll() as Root;
+const root = Root.fromJSON(DEFINITIONS).resolveAll() as Root;
 const FORMAT = { longs: Number, enums: String, arrays: true };
 // The lowest value of each integer type, and the value after the highest.
 const INTEGER_RANGES: Readonly<Record<string, readonly [number, number]>> = {

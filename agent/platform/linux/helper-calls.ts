@@ -1,8 +1,8 @@
 // Calls the C helpers that serve one request and then exit. Such a helper reads a HELPER_REQUEST frame from its
 // standard input, and writes HELPER_REPLY frames to its standard output; see native/lib/control.h.
-import { execFile, type ExecLimits } from '../linux/child-process';
-import { decodeControl, encodeControl, type Inputs, type Outputs } from './control';
-import { encodeFrame, FRAME, FrameReader } from './frames';
+import { execFile, type ExecLimits } from './child-process';
+import { decodeControl, encodeControl, type Inputs, type Outputs } from '../wire/control';
+import { encodeFrame, FRAME, FrameReader } from '../wire/frames';
 
 /** Encodes a helper's standard input. Throws like `encodeControl`. */
 export function encodeRequest<Name extends keyof Inputs>(name: Name, message: Inputs[Name]): Buffer {

@@ -22,6 +22,20 @@ const DEPUTY_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
   FRAME.tty,
 ]);
 const DEPUTY_PROCESS_FRAMES: ReadonlySet<number> = new Set([FRAME.signal, FRAME.groupSignal]);
+// The frame types of a shim whose payload starts with a channel, and with a PID.
+const SHIM_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
+  ...DEPUTY_CHANNEL_FRAMES,
+  FRAME.offset,
+  FRAME.demand,
+]);
+const SHIM_PROCESS_FRAMES: ReadonlySet<number> = new Set([
+  FRAME.stopped,
+  FRAME.continued,
+  FRAME.exit,
+  FRAME.signalAck,
+  FRAME.parentSignal,
+  FRAME.leader,
+]);
 
 const FIRST_AGENT_FRAME = 32;
 export const HEADER_BYTES = 5;
@@ -152,25 +166,8 @@ export type Route = { readonly channel: number } | { readonly pid: number } | 'a
 
 /** Determines which deputy must receive a frame from a shim. */
 export function routeOf(frame: Frame): Route {
-  switch (frame.type) {
-    case FRAME.data:
-    case FRAME.ack:
-    case FRAME.eof:
-    case FRAME.hup:
-    case FRAME.tty:
-    case FRAME.offset:
-    case FRAME.demand:
-      return { channel: frame.payload.readUInt16LE(0) };
-    case FRAME.stopped:
-    case FRAME.continued:
-    case FRAME.exit:
-    case FRAME.signalAck:
-    case FRAME.parentSignal:
-    case FRAME.leader:
-      return { pid: frame.payload.readUInt32LE(0) };
-    default:
-      return 'all';
-  }
+  if (SHIM_CHANNEL_FRAMES.has(frame.type)) return { channel: frame.payload.readUInt16LE(0) };
+  return SHIM_PROCESS_FRAMES.has(frame.type) ? { pid: frame.payload.readUInt32LE(0) } : 'all';
 }
 
 /**
