@@ -3,19 +3,21 @@
  * agent (krgd) runs this helper as root, and the helper assumes the user's credentials, so that the kernel
  * checks the permissions. All PIDs are in this process's own PID namespace.
  *
- *   krg-procctl kill     answers a SignalRequest
- *   krg-procctl renice   answers a PriorityRequest
- *   krg-procctl set      answers an AttributeRequest
- *   krg-procctl wait     answers a WaitRequest
+ *   krg-procctl kill           answers a SignalRequest
+ *   krg-procctl renice         answers a PriorityRequest
+ *   krg-procctl set            answers an AttributeRequest
+ *   krg-procctl wait UID PID   reports WaitEvents; the arguments let ps show what a long wait is for
  */
 #include "lib/control.h"
 #include "lib/errors.h"
 #include "lib/exit-status.h"
 #include "lib/linux-calls.h"
+#include "lib/text-files.h"
 #include "procctl/attributes.h"
 
 #include <errno.h>
 #include <grp.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -31,7 +33,7 @@
  */
 static int may_signal(uid_t user, int pidfd) {
     if (user == 0) return 1;
-    if (user == (uid_t)-1 || setresuid(user, user, 0) != 0) return 0;
+    if (setresuid(user, user, 0) != 0) return 0;
     bool allowed = syscall(SYS_pidfd_send_signal, pidfd, 0, NULL, 0) == 0;
     int saved_errno = errno;
     if (setresuid(0, 0, 0) != 0) return 0;
@@ -44,12 +46,11 @@ static int may_signal(uid_t user, int pidfd) {
  *
  * Returns this program's exit status: 1 if the process does not exist or is forbidden, and otherwise 0.
  */
-static int wait_for_exit(const WaitRequest *request) {
-    struct pollfd pollfds[] = {{.fd = pidfd_open(request->outer_pid), .events = POLLIN},
-                               {.fd = STDOUT_FILENO}};
+static int wait_for_exit(uid_t user, pid_t pid) {
+    struct pollfd pollfds[] = {{.fd = pidfd_open(pid), .events = POLLIN}, {.fd = STDOUT_FILENO}};
     int status = 0;
     if (pollfds[0].fd < 0) return 1;
-    int allowed = may_signal(request->uid, pollfds[0].fd);
+    int allowed = may_signal(user, pollfds[0].fd);
     if (allowed < 0) return 1;
     write_reply(
         CONTROL(wait_event, .state = allowed ? WAIT_STATE__WAIT_STARTED : WAIT_STATE__WAIT_FORBIDDEN));
@@ -57,7 +58,7 @@ static int wait_for_exit(const WaitRequest *request) {
     do poll(pollfds, 2, -1);
     while ((pollfds[0].revents & POLLIN) == 0 && pollfds[1].revents == 0);
     if (pollfds[1].revents != 0) return 0;
-    const bool is_known = read_exit_status(request->outer_pid, pollfds[0].fd, &status);
+    const bool is_known = read_exit_status(pid, pollfds[0].fd, &status);
     write_reply(
         CONTROL(wait_event, .state = WAIT_STATE__WAIT_ENDED, .has_status = is_known, .status = status));
     return 0;
@@ -152,13 +153,18 @@ static TargetResults change_guest(const AttributeRequest *request) {
 
 int main(int argc, char **argv) {
     TargetResults reply;
+    long uid, pid;
     program_name = "krg-procctl";
     const char *subcommand = argc == 2 ? argv[1] : "";
-    if (strcmp(subcommand, "wait") == 0) return wait_for_exit(READ_REQUEST(wait_request));
+    if (argc == 4 && strcmp(argv[1], "wait") == 0 && parse_number(argv[2], 0, UINT_MAX - 1, &uid) &&
+        parse_number(argv[3], 1, INT_MAX, &pid))
+        return wait_for_exit((uid_t)uid, (pid_t)pid);
     if (strcmp(subcommand, "kill") == 0) reply = send_signals(READ_REQUEST(signal_request));
     else if (strcmp(subcommand, "renice") == 0) reply = set_priorities(READ_REQUEST(priority_request));
     else if (strcmp(subcommand, "set") == 0) reply = change_guest(READ_REQUEST(attribute_request));
-    else die(EXIT_USAGE, "usage: krg-procctl kill|renice|set|wait; this program is internal to krgd");
+    else
+        die(EXIT_USAGE,
+            "usage: krg-procctl kill | renice | set | wait UID PID; this program is internal to krgd");
     write_reply(&reply);
     return 0;
 }

@@ -17,7 +17,7 @@ import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import type { AgentContext } from '../../context';
 import { startProgram } from '../../platform/linux/child-process';
 import type { WaitEvent } from '../../platform/wire/control';
-import { decodeReplies, encodeRequest } from '../../platform/linux/helper-calls';
+import { decodeReplies } from '../../platform/linux/helper-calls';
 import { passForeignBarrier } from '../../migration/sandbox/tree-barriers';
 import type { DirectSignals } from '../../migration/source/direct-signals';
 import { outerPidOf } from '../../migration/trees/resolve-pid';
@@ -193,11 +193,10 @@ export class ProcessWaits {
     const { signal } = wait.discard;
     this.activeWaits.add(wait);
     try {
-      const request = encodeRequest('WaitRequest', { uid: actor.uid, outerPid });
-      const helper = await startProgram(join(this.agent.nativeDirectory, 'krg-procctl'), ['wait'], {
-        streams: ['stdin', 'stdout'],
+      const args = ['wait', actor.uid, outerPid].map(String);
+      const helper = await startProgram(join(this.agent.nativeDirectory, 'krg-procctl'), args, {
+        streams: ['stdout'],
       });
-      helper.stdin.end(request);
       // The user can stop the helper, and only SIGKILL ends a stopped process.
       const stop = (): void => void helper.kill('SIGKILL');
       call.on('cancelled', stop);

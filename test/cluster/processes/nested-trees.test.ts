@@ -68,7 +68,7 @@ async function killAgent(node: string): Promise<void> {
 // Resolves when a wait has reached the node: the helper polls only after it has found the process.
 async function waitForHelperOn(node: string): Promise<void> {
   await eventually(
-    () => lab.exec(node, ['pgrep', '-r', 'S', '-f', '^[^ ]*krg-procctl wait']),
+    () => lab.exec(node, ['pgrep', '-r', 'S', '-f', '^[^ ]*krg-procctl wait ']),
     ({ code }) => code === 0,
   );
 }
