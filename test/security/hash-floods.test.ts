@@ -1,11 +1,12 @@
 // Tests that another node cannot stall the agent with keys that collide in a Set or Map. V8 hashes numbers,
 // BigInts and strings of digits without a secret, so the tests invert those hash functions. Each test compares
 // the CPU time for such keys with the time for ordinary keys. Needs no lab.
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/light';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
+import { JobStore } from '../../agent/checkpoint/jobs/job-store';
 import { renumberExternalLeaders } from '../../agent/checkpoint/restart-images';
 import { filterReply } from '../../agent/cluster/rpc/untrusted-filter';
 import { assertOwnProcesses } from '../../agent/migration/common/sanitize-description';
@@ -113,6 +114,16 @@ test("the PIDs in a checkpoint's process tree", () =>
       ),
     );
     return () => renumberExternalLeaders(image);
+  }));
+
+test("the thread IDs in the file names of a job's checkpoint", () =>
+  expectNoSlowdown(ordinaryNumbers, collidingNumbers, (tids) => {
+    const jobs = mkdtempSync(join(scratch.path, 'jobs-'));
+    mkdirSync(join(jobs, 'job/1/v1'), { recursive: true });
+    writeFileSync(join(jobs, 'job/job.json'), JSON.stringify({ id: 'job', pid: 1 }));
+    for (const tid of tids.slice(0, KEY_COUNT)) writeFileSync(join(jobs, `job/1/v1/core-${tid}.img`), '');
+    const tree = { pids: [0], owner: { kind: 'user', credentials: { uid: 1 } }, taint: { node: 'n2' } };
+    return () => new JobStore(jobs).recordTaint(tree as never);
   }));
 
 test("the numbers of a dump's terminals", () =>

@@ -47,6 +47,38 @@ test.each<[string, string, number, number, string | undefined, number?]>([
   }
 });
 
+describe('a job from an earlier boot, whose checkpoint has 100 threads', () => {
+  const scratch = scratchDirectory();
+  afterAll(() => scratch.remove());
+  const tids = Array.from({ length: 100 }, (_, index) => 70_001 + index);
+
+  function storeJob(name: string, manifest: object): { store: JobStore; job: JobRecord } {
+    const job = { id: 'job', pid: 70_000, comm: 'job', uid: USER, bootId: 'old', startTicks: 1, costMs: 1 };
+    const checkpoint = join(scratch.path, name, 'job/70000/v1');
+    mkdirSync(checkpoint, { recursive: true });
+    writeFileSync(join(scratch.path, name, 'job/job.json'), JSON.stringify(job));
+    writeFileSync(join(checkpoint, 'checkpoint.json'), JSON.stringify(manifest));
+    for (const tid of tids) writeFileSync(join(checkpoint, `core-${tid}.img`), '');
+    return { store: new JobStore(join(scratch.path, name)), job };
+  }
+
+  test.each([
+    ['one of its threads', [70_050], 'n2'],
+    ['a large tree with one of its threads', [...tids, ...tids].map((tid, index) => tid + 99 + index), 'n2'],
+    ['no thread of the job', [70_101], undefined],
+  ])('is marked according to the taint of %s', (name, pids, expected) => {
+    const { store, job } = storeJob(name, { uid: USER });
+    const owner = { kind: 'user', credentials: { uid: USER } };
+    store.recordTaint({ pids, owner, taint: { node: 'n2' } } as unknown as HomeRecord);
+    expect(store.taintSince(job, 1)).toBe(expected);
+  });
+
+  test('reserves the IDs of its threads, unless an untrusted node has named them', () => {
+    expect(storeJob('clean', {}).store.neededPids('new').sort()).toEqual([70_000, ...tids]);
+    expect(storeJob('tainted', { taintedBy: 'n2' }).store.neededPids('new')).toEqual([70_000]);
+  });
+});
+
 test.each([
   ['an untrusted', 3, false],
   ['a trusted', 4, true],

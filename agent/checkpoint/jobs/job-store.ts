@@ -1,7 +1,7 @@
 // Stores jobs (periodically checkpointed process trees) on disk, so that they can be restarted after a
 // reboot. Each job has a directory named after the boot ID, the job's start time and its PID, because PIDs
 // alone are reused. The directory holds job.json and the job's checkpoints, in the layout of ../store.ts.
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, opendirSync, readdirSync, readFileSync } from 'node:fs';
 import { open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findLastIndependent } from '../incremental';
@@ -29,7 +29,7 @@ const LOSS_FILE = 'lost.json';
 const APPENDED_FILE_PATTERN = /^appended-(\d+)\.json$/;
 const VERSION_PATTERN = /^\.?v(\d+)/; // includes a checkpoint that is being written
 const RETAINED_CHECKPOINTS = 2; // the newest may fail to restore
-const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
+const THREAD_IMAGE_PATTERN = /^core-(\d{1,7})\.img$/;
 
 /** The state of a job that must survive a restart of the agent or the node. */
 export interface JobRecord {
@@ -99,22 +99,29 @@ export class JobStore {
   /** Returns the PIDs and thread IDs that must stay free so that jobs from earlier boots can be restarted. */
   neededPids(bootId: string): number[] {
     const deadJobs = this.readAll().filter((record) => record.bootId !== bootId);
-    return deadJobs.flatMap((record) => this.checkpointedPids(record));
+    return deadJobs.flatMap((record) => this.restorablePids(record));
   }
 
-  private checkpointedPids(record: JobRecord): number[] {
-    const { pid } = record;
-    const names = this.checkpointNames(record).flatMap(
-      (checkpoint) =>
-        attempt(() => readdirSync(join(this.directoryOf(record), String(pid), checkpoint))) ?? [],
-    );
-    return [...new Set([pid, ...names.map((name) => Number(THREAD_IMAGE_PATTERN.exec(name)?.[1] ?? pid))])];
+  // An untrusted node chooses the file names of its checkpoints, which never restart on the home node.
+  private restorablePids(record: JobRecord): number[] {
+    const pids = this.checkpointNames(record).flatMap((checkpoint) => {
+      const directory = this.checkpointPath(record, checkpoint);
+      const manifest = readManifest(directory);
+      if (manifest === undefined || manifest.taintedBy !== undefined) return [];
+      const names = attempt(() => readdirSync(directory)) ?? [];
+      return names.map((name) => Number(THREAD_IMAGE_PATTERN.exec(name)?.[1] ?? record.pid));
+    });
+    return [...new Set([record.pid, ...pids])];
   }
 
   /** Returns the version of a job's newest checkpoint, even if the checkpoint is still being written, or 0. */
   latestVersion(record: JobRecord): number {
     const versions = this.checkpointNames(record).map((name) => Number(VERSION_PATTERN.exec(name)?.[1] ?? 0));
     return Math.max(0, ...versions);
+  }
+
+  private checkpointPath(record: JobRecord, name: string): string {
+    return join(this.directoryOf(record), String(record.pid), name);
   }
 
   private checkpointNames(record: JobRecord): string[] {
@@ -129,8 +136,9 @@ export class JobStore {
    */
   recordTaint({ pids, owner, taint }: Pick<HomeRecord, 'pids' | 'owner' | 'taint'>): void {
     if (taint === undefined || owner?.kind !== 'user') return;
+    const imageNames = new Set(pids.map((pid) => `core-${pid}.img`));
     for (const record of this.readAll()) {
-      if (!this.containsAny(record, pids, owner.credentials.uid)) continue;
+      if (!this.containsAny(record, pids, imageNames, owner.credentials.uid)) continue;
       const mark: TaintRecord = { node: taint.node, version: this.latestVersion(record) };
       replaceFile(join(this.directoryOf(record), TAINT_FILE), JSON.stringify(mark), { sync: true });
       syncDirectory(this.directoryOf(record));
@@ -139,15 +147,19 @@ export class JobStore {
 
   // A PID alone proves nothing, because another user can take the PID of a process that has exited. The UID
   // in the record is not enough either, because a job can change its UID at any time after its discovery.
-  private containsAny(record: JobRecord, pids: readonly number[], uid: number): boolean {
-    if (!this.checkpointedPids(record).some((pid) => pids.includes(pid))) return false;
+  private containsAny(
+    record: JobRecord,
+    pids: readonly number[],
+    imageNames: ReadonlySet<string>,
+    uid: number,
+  ): boolean {
+    const directories = this.checkpointNames(record).map((name) => this.checkpointPath(record, name));
+    const isListed = (directory: string): boolean => containsAnyFile(directory, imageNames);
+    if (!pids.includes(record.pid) && !directories.some(isListed)) return false;
     const isRunning =
       record.bootId === readBootId() && hasPid({ outerPid: record.pid, startTicks: record.startTicks });
     if (record.uid === uid || (isRunning && pids.includes(record.pid))) return true;
-    return this.checkpointNames(record).some((name) => {
-      const file = join(this.directoryOf(record), String(record.pid), name, MANIFEST_FILE);
-      return attempt(() => (JSON.parse(readFileSync(file, 'utf8')) as Manifest).uid) === uid;
-    });
+    return directories.some((directory) => readManifest(directory)?.uid === uid);
   }
 
   /**
@@ -310,4 +322,24 @@ export class JobStore {
     await rm(join(directory, RECORD_FILE), { force: true }); // first, so that a partial removal leaves no job
     await removeTree(directory);
   }
+}
+
+function readManifest(directory: string): Manifest | undefined {
+  return attempt(() => JSON.parse(readFileSync(join(directory, MANIFEST_FILE), 'utf8')) as Manifest);
+}
+
+// One user or node chooses the size of the directory, and another the number of names. The time depends only on
+// the smaller of the two.
+function containsAnyFile(directory: string, names: ReadonlySet<string>): boolean {
+  const entries = attempt(() => opendirSync(directory));
+  if (entries === undefined) return false;
+  try {
+    for (let count = 0; count < names.size; count++) {
+      const entry = entries.readSync();
+      if (entry === null || names.has(entry.name)) return entry !== null;
+    }
+  } finally {
+    entries.closeSync();
+  }
+  return [...names].some((name) => existsSync(join(directory, name)));
 }
