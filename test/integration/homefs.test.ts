@@ -504,7 +504,7 @@ test('hands over the locks of a migrating process only after the server has ackn
       peers: { self: { id: 1, name: 'n1', address: '', port: 0 } },
     },
     {
-      pendingServerOf: () => ({ id: 'sbox', number: 1, link: home.link }),
+      pendingServerOf: () => ({ id: 'sbox', number: 1, target: 2, link: home.link }),
       findServer: none,
       serverOf: none,
       sandboxIdOf: () => undefined,

@@ -472,8 +472,22 @@ test("decodes a file server's list of locks for all waiting callers together", a
   const payload = encodeControl('HeldLocks', { locks: [] });
   const link = { expect: () => nextTurn({ payload }), send: () => undefined };
   const locks = new HomeLocks({} as never, { findServer: () => Promise.resolve({ link }) } as never);
-  const lists = await Promise.all(times(128, () => locks.listInSandbox('sandbox')));
+  const lists = await Promise.all(times(128, () => locks.listInSandbox('sandbox', 2)));
   expect(new Set(lists).size).toBe(2);
+});
+
+test("lists a sandbox's locks only for the sandbox's node", async () => {
+  const payload = encodeControl('HeldLocks', { failedWritebacks: [7] });
+  const server = {
+    id: 'sandbox',
+    target: 3,
+    link: { expect: () => nextTurn({ payload }), send: () => undefined },
+  };
+  const findServer = (isWanted: (candidate: object) => boolean): Promise<unknown> =>
+    Promise.resolve([server].find(isWanted));
+  const locks = new HomeLocks({} as never, { findServer } as never);
+  expect(await locks.listInSandbox('sandbox', 3)).toMatchObject({ failedWritebacks: [7] });
+  expect(await locks.listInSandbox('sandbox', 2)).toEqual({});
 });
 
 describe('a short value that the agent stores', () => {

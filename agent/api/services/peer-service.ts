@@ -295,7 +295,8 @@ function createPeerHandlers({
     AwaitExit: (call, answer) => unary(() => waits.waitLocally(call, call.request.actor))(call, answer),
     ChangeAttributes: unary((request) => changeGuestAttributes(agent, frozenTrees, request)),
     SetLimits: unary((request) => homeLimits.applyLimits(request)),
-    FileLocks: unary(({ id }) => agent.homeLocks.listInSandbox(id)),
+    FileLocks: (call, answer) =>
+      unaryFrom((caller) => agent.homeLocks.listInSandbox(call.request.id, caller?.id))(call, answer),
     TransferLocks: outcomeHandler(({ tree, target, treePids, locks }) =>
       agent.homeLocks.passToTarget(tree?.pid ?? 0, target, treePids, locks),
     ),

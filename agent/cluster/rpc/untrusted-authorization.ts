@@ -59,7 +59,7 @@ export const UNTRUSTED_NODE_RULES: Readonly<Record<string, Rule>> = {
   Transfer: always,
   FinishTransfer: always,
   CheckSourcePages: always,
-  FileLocks: always, // requires the secret name of a sandbox
+  FileLocks: always, // the handler answers only for the caller's own sandboxes
   CreateSavepoint: always, // requires the secret token of a transfer
   TransferLocks: onlyForItsGuests,
   TransferSockets: onlyForItsGuests,

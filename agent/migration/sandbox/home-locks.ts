@@ -20,7 +20,7 @@ const LOCKS_TIMEOUT_MS = 4000; // below the deadline of the RPC FileLocks
 const MAX_ANNOUNCED_MAPPINGS = 256; // the server claims any further file at its first page fault
 
 /** A process of a migrating tree. */
-type Server = Pick<RunningServer, 'exportedPaths' | 'id' | 'isFenced' | 'number' | 'link'>;
+type Server = Pick<RunningServer, 'exportedPaths' | 'id' | 'isFenced' | 'number' | 'link' | 'target'>;
 
 /** The subset of FileServers that the lock handover needs. */
 interface Servers extends Pick<FileServers, 'sandboxIdOf'> {
@@ -52,9 +52,13 @@ export class HomeLocks {
     private readonly servers: Servers,
   ) {}
 
-  /** Lists the locks that the processes in a sandbox hold on this node's files, and their failed writebacks. */
-  async listInSandbox(sandboxId: string): Promise<FileLockList> {
-    const link = (await this.servers.findServer(({ id }) => id === sandboxId))?.link;
+  /**
+   * Lists the locks that the processes in a sandbox hold on this node's files, and their failed writebacks. The
+   * list is empty unless the sandbox is on the node `caller`, because every local user can see a sandbox's ID.
+   */
+  async listInSandbox(sandboxId: string, caller: number | undefined): Promise<FileLockList> {
+    const link = (await this.servers.findServer(({ id, target }) => id === sandboxId && target === caller))
+      ?.link;
     if (link === undefined) return {};
     // One reply of the server resolves all waiting requests. Decoding the reply for each would stall the agent.
     return this.listings.run(sandboxId, async () => {
