@@ -87,7 +87,9 @@ export class NodeWatch {
       store.setProcess(process, nowMs);
       vanishedPids.delete(process.pid ?? 0);
     }
-    for (const pid of vanishedPids) store.removeProcess(pid);
+    // A tree leaves this node before the journal reports the migration, and only that entry moves the rows.
+    const awaitsEntry = migrations.some(({ pid = 0 }) => vanishedPids.has(pid));
+    if (!awaitsEntry) for (const pid of vanishedPids) store.removeProcess(pid);
     store.setIdle({ node: this.agent.peers.self.id, processes: idle });
   }
 

@@ -183,3 +183,26 @@ test('drops oversized process and log entries from a node', async () => {
   expect(watcher.received[0]?.processes).toEqual([process]);
   expect(watcher.received[0]?.entries).toEqual([entries[0]]);
 });
+
+test('keeps the row of a departed process until its migration has ended', async () => {
+  let [processes, migrations] = [[{ pid: 65_601, node: 1 }], [{ pid: 65_601, source: 1, target: 2 }]];
+  const source = { samples: 0, scan: () => ({ processes, idle: 0 }), activeMigrations: () => migrations };
+  const watch = new NodeWatch({ peers: { self: SELF }, journal: new Journal(1, log) } as never, source);
+  const removedPids: number[] = [];
+  const stops = [
+    watch.start(log),
+    watch.subscribe(
+      (update, ready) => (removedPids.push(...update.removedPids), void Promise.resolve().then(ready)),
+    ),
+  ];
+  const scanAgain = (): Promise<void> => (source.samples++, jest.advanceTimersByTimeAsync(3000));
+
+  processes = [];
+  await scanAgain();
+  const removedEarly = [...removedPids];
+  migrations = [];
+  await scanAgain();
+  for (const stop of stops) stop();
+
+  expect([removedEarly, removedPids]).toEqual([[], [65_601]]);
+});
