@@ -121,15 +121,14 @@ test('does not take a restored job for a new job', async () => {
 });
 
 test.each([
-  ['the pending job', '--mark', PENDING.id, []],
-  ['the pending job, started before an upgrade', 'mark', PENDING.id, []],
-  ['another checkpoint', '--mark', 'other', [`${BOB} running`]],
+  ['the pending job', PENDING.id, []],
+  ['another checkpoint', 'other', [`${BOB} running`]],
 ])(
   'finds a new job during a restore only if the restore is not of the pending job: %s',
-  async (_title, option, id, found) => {
+  async (_title, id, found) => {
     const program = join(scratch.path, 'krg-restart');
     symlinkSync('/bin/sh', program);
-    const mark = `${option}=${restoreMarkPath(scratch.path, { ...PENDING, id })}`;
+    const mark = `--mark=${restoreMarkPath(scratch.path, { ...PENDING, id })}`;
     const restorer = spawn(program, ['-c', "sh -c 'echo $$; read line'; :", mark]);
     try {
       const pid = Number(String(await once(restorer.stdout, 'data')));
