@@ -1,5 +1,5 @@
-// Calls the C helpers that serve one request and then exit. Such a helper reads a HELPER_REQUEST frame from its
-// standard input, and writes HELPER_REPLY frames to its standard output; see native/lib/control.h.
+// Calls the C helpers whose requests are HELPER_REQUEST frames on standard input, and whose replies are
+// HELPER_REPLY frames on standard output; see native/lib/control.h.
 import { execFile, type ExecLimits } from './child-process';
 import { decodeControl, encodeControl, type Inputs, type Outputs } from '../wire/control';
 import { encodeFrame, FRAME, FrameReader } from '../wire/frames';
@@ -9,7 +9,7 @@ export function encodeRequest<Name extends keyof Inputs>(name: Name, message: In
   return encodeFrame(FRAME.helperRequest, encodeControl(name, message));
 }
 
-/** Decodes the complete replies in a helper's standard output. Throws if the output contains anything else. */
+/** Decodes a helper's standard output. Ignores an incomplete last frame, and throws on any other invalid data. */
 export function decodeReplies<Name extends keyof Outputs>(name: Name, output: Buffer): Outputs[Name][] {
   const replies: Outputs[Name][] = [];
   new FrameReader().read(output, ({ type, payload }) => {
