@@ -20,6 +20,10 @@ afterEach(() => asRoot('rm -f /run/filler'));
 const leaveFreeMib = (mib: number): Promise<string> =>
   asRoot(`fallocate -l $(($(df -k --output=avail /run | tail -n 1) - ${mib} * 1024))k /run/filler`);
 
+// A request for exactly the free space would fail whenever the agent writes a file after `df` has measured it.
+const fillRun = (): Promise<string> =>
+  asRoot('LC_ALL=C cat /dev/zero 2>&1 >/run/filler | grep "No space left on device"');
+
 /** Starts a Python program of the attacker, which runs `setup` and then waits for the end of its input. */
 async function startProgram(setup: string): Promise<{ run: TestProcess; pid: string }> {
   const program = `import os, sys; ${setup}; print(os.getpid(), flush=True); sys.stdin.read()`;
@@ -60,7 +64,7 @@ test("finishes a dump during which /run is full and the user freezes the tree's 
     echo -n KRG_CRIU_COMMAND=/tmp/criu >/run/krg/failpoints/criu-dump`);
   const migration = asUser(lab, 'n1', `migrate ${pid} n2`);
   await asRoot(`until [ -L /run/krg/${pid}.freezer ]; do sleep 0.05; done`);
-  await leaveFreeMib(0);
+  await fillRun();
   await asRoot(`echo 1 >${CGROUP}/cgroup.freeze; sleep 1.5; rm /run/filler`); // the agent polls every 500 ms
   expect(await asRoot('pgrep -ox krgd')).toBe(agent);
   await eventually(
