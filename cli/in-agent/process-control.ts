@@ -15,9 +15,10 @@ export interface ControlAction {
 
 /**
  * Sends a signal or renice request to the agent, which obtains the caller's identity from the kernel. A long
- * list of targets takes several requests.
+ * list of targets takes several requests. If a later request fails, its error is the result of all remaining
+ * targets.
  *
- * @returns one result per target, or an exit status if the request failed and the error has been printed
+ * @returns one result per target, or an exit status if the first request failed and the error has been printed
  */
 export async function requestControl(
   agent: LocalAgent,
@@ -31,8 +32,12 @@ export async function requestControl(
       value,
       targets: targets.slice(start, start + MAX_CONTROL_TARGETS),
     });
-    if (!reply.ok) return reportRefusal(reply.error, terminal);
-    results.push(...reply.value.results);
+    if (reply.ok) results.push(...reply.value.results);
+    else if (start === 0) return reportRefusal(reply.error, terminal);
+    else {
+      const failure = { errno: 0, message: reply.error.message, oldPriority: 0 };
+      return results.concat(targets.slice(start).map(() => failure));
+    }
   }
   return results;
 }
