@@ -61,7 +61,7 @@ static bool confine(void) {
     /* clang-format off */
     static const struct syscall_rule RULES[] = {
         ALLOW(pidfd_open), ALLOW_IF(ioctl, 1, GET_EXIT_INFO), ALLOW(epoll_ctl), ALLOW(epoll_wait),
-        ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY), ALLOW_IF(sendto, 0, STDOUT_FILENO),
+        ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY),
     };
     /* clang-format on */
     return keep_capabilities(1ULL << CAP_SYS_PTRACE) && ALLOW_ONLY_SYSCALLS(RULES);

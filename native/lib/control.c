@@ -4,6 +4,7 @@
 #include "lib/errors.h"
 #include "lib/text-files.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -74,6 +75,16 @@ void *read_helper_request(const ProtobufCMessageDescriptor *descriptor) {
     return unpack_or_die(descriptor, &frame);
 }
 
+void print_control(enum frame_type type, const void *message) {
+    size_t size;
+    unsigned char header[FRAME_HEADER_BYTES], *payload = pack_control(message, &size);
+    write_u8(write_u32(header, (uint32_t)(1 + size)), (uint8_t)type);
+    fwrite(header, 1, sizeof header, stdout);
+    fwrite(payload, 1, size, stdout);
+    free(payload);
+}
+
 void write_reply(const void *message) {
-    if (!send_control(STDOUT_FILENO, FRAME_HELPER_REPLY, message)) die(EXIT_REFUSED, "cannot reply: %m");
+    print_control(FRAME_HELPER_REPLY, message);
+    if (fflush(stdout) != 0 || ferror(stdout)) die(EXIT_REFUSED, "cannot reply: %m");
 }

@@ -49,7 +49,10 @@ bool send_control(int fd, enum frame_type type, const void *message);
 #define READ_REQUEST(name) ((CONTROL_TYPE(name) *)read_helper_request(&name##__descriptor))
 void *read_helper_request(const ProtobufCMessageDescriptor *descriptor);
 
-/* Writes a HELPER_REPLY frame to standard output. Exits with an error message if the write fails. */
+/* Appends a frame to the buffer of standard output. NULL stands for an empty payload. */
+void print_control(enum frame_type type, const void *message);
+
+/* Prints a HELPER_REPLY frame and flushes standard output. Exits with an error message if that fails. */
 void write_reply(const void *message);
 
 /* Casts away `const` for a string field of CONTROL(). Encoding never changes the string. */

@@ -49,5 +49,5 @@ void find_ipc_object(const IpcSearch *request) {
     if (fd < 0) return; /* the process has exited */
     if (setns(fd, CLONE_NEWIPC) != 0) die(EXIT_REFUSED, "cannot enter the IPC namespace of %d: %m", pid);
     const char *object = find_object();
-    if (object != NULL) print_reply(CONTROL(ipc_object, .description = control_string(object)));
+    if (object != NULL) write_reply(CONTROL(ipc_object, .description = control_string(object)));
 }

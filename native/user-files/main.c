@@ -22,8 +22,7 @@ static void force_append_mode(const ExpectedDescriptor *request) {
     if (fd < 0) die(EXIT_REFUSED, "%s", failure());
     confine_command(OPEN_DESCRIPTORS);
     if (!set_append(fd, true)) die(EXIT_REFUSED, "cannot change the file's flags: %s", strerror(errno));
-    print_reply(NULL);
-    if (fflush(stdout) != 0) die(EXIT_REFUSED, "cannot write to stdout");
+    write_reply(NULL);
     /*
      * End of input means that the agent died. O_APPEND then stays set, because a deputy (the relay that
      * replaces a migrated process) may depend on the flag.

@@ -17,21 +17,8 @@ bool open_expected_process(struct process_handle *process, const ExpectedProcess
     return open_process(process, to_process_ref(expected));
 }
 
-static void print_frame(enum frame_type type, const void *message) {
-    size_t size;
-    unsigned char header[FRAME_HEADER_BYTES], *payload = pack_control(message, &size);
-    write_u8(write_u32(header, (uint32_t)(1 + size)), (uint8_t)type);
-    fwrite(header, 1, sizeof header, stdout);
-    fwrite(payload, 1, size, stdout);
-    free(payload);
-}
-
 void print_result(const void *message) {
-    print_frame(FRAME_QUERY_RESULT, message);
-}
-
-void print_reply(const void *message) {
-    print_frame(FRAME_HELPER_REPLY, message);
+    print_control(FRAME_QUERY_RESULT, message);
 }
 
 void require_entries(size_t count) {

@@ -22,7 +22,7 @@ void find_semaphore_user(const SemaphoreSearch *request) {
         /* GETPID fails after the last semaphore of the set, and for a set that no longer exists. */
         for (int i = 0, pid; i < MAX_SEMAPHORES_PER_SET && (pid = semctl(id, i, GETPID)) >= 0; i++) {
             if (!contains_pid(request, pid)) continue;
-            print_reply(CONTROL(semaphore_user, .outer_pid = pid));
+            write_reply(CONTROL(semaphore_user, .outer_pid = pid));
             return;
         }
     }

@@ -184,12 +184,6 @@ bool open_expected_process(struct process_handle *process, const ExpectedProcess
 /* Appends a result of the current query to the buffer of standard output. */
 void print_result(const void *message);
 
-/*
- * Appends a command's reply to the buffer of standard output. Unlike write_reply(), does not need sendto(2),
- * which most allowlists omit. NULL stands for an empty reply.
- */
-void print_reply(const void *message);
-
 /* Exits if a command's list has no entries. */
 void require_entries(size_t count);
 
