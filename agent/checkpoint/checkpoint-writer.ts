@@ -253,7 +253,7 @@ export class CheckpointWriter {
       },
       commit: async () => {
         await storePathOwners(paths.complete, owners);
-        await commitCheckpoint(paths);
+        await commitCheckpoint(this.agent.nativeDirectory, paths);
       },
     };
   }

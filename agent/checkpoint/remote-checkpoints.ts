@@ -276,7 +276,7 @@ export async function acceptCheckpoint(
   // With `kill`, keep the checkpoint anyway, because no other copy of the tree's state remains.
   if (missingFileReason !== undefined && !kill)
     return refuse('open-file-backup-failed', { error: missingFileReason });
-  await commitCheckpoint(paths);
+  await commitCheckpoint(agent.nativeDirectory, paths);
   return ok({ description, manifest });
 }
 

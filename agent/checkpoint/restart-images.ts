@@ -20,11 +20,12 @@ const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
  * @param verifySource is called after the copying, before anything is read from the copy or given to the user
  */
 export async function copyImages(
+  nativeDirectory: string,
   directory: string,
   user: UserCredentials__Output | 'root',
   verifySource: () => Promise<Refusal | undefined>,
 ): Promise<Result<string>> {
-  const images = await makeDecompressedCopy(directory);
+  const images = await makeDecompressedCopy(nativeDirectory, directory);
   const refusal = await removeCopyOnError(images, async (): Promise<Refusal | undefined> => {
     const replaced = await verifySource();
     if (replaced !== undefined) return replaced;

@@ -267,7 +267,7 @@ export class Restarts {
     // The refusal names a path from the images, so verify that the images are still the checked ones.
     if (takeover !== undefined) return { ok: false, error: (await verifySource()) ?? takeover };
     const mark = this.restoreMarkOf({ manifest, directory });
-    const copy = await copyImages(directory, userOf(manifest), verifySource);
+    const copy = await copyImages(this.agent.nativeDirectory, directory, userOf(manifest), verifySource);
     if (!copy.ok) return copy;
     const images = copy.value;
     const plan = await removeCopyOnError(images, () =>

@@ -161,8 +161,11 @@ export function removeManifest(complete: string): Promise<void> {
  * Compresses the completed images, adds checksums, and renames the directory to its final name. Resolves when
  * the checkpoint is durable.
  */
-export async function commitCheckpoint({ complete, directory }: CheckpointPaths): Promise<void> {
-  await compressMemory(complete);
+export async function commitCheckpoint(
+  nativeDirectory: string,
+  { complete, directory }: CheckpointPaths,
+): Promise<void> {
+  await compressMemory(nativeDirectory, complete);
   await writeChecksums(complete);
   for await (const path of eachPathBelow(complete)) await sync(path);
   await sync(complete);

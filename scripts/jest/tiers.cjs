@@ -57,6 +57,7 @@ const SANITIZED = [
   'cluster/remote-exec/launch',
   'cluster/streams/pipes',
   'integration/appended-files',
+  'integration/compressed-memory',
   'integration/dispatch',
   'integration/exec-watch',
   'integration/file-identity',

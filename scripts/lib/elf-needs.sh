@@ -3,7 +3,7 @@
 
 newest_glibc=2.35 newest_glibcxx=3.4.30 # the symbol versions of Ubuntu 22.04
 # The libraries that every supported distribution has, in a package of its own.
-portable_libraries='^(ld-linux-x86-64|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+|atomic|crypto|ssl|seccomp|pam))\.so\.[0-9]+$'
+portable_libraries='^(ld-linux-x86-64|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+|atomic|crypto|ssl|seccomp|pam|zstd))\.so\.[0-9]+$'
 
 # elf_needs PATH...: prints the libraries and symbol versions that the ELF files under the paths need and do
 # not provide themselves, one per line. A library without a C library, such as krg-steer.so, has no symbol

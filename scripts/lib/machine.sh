@@ -92,7 +92,7 @@ missing_tools() {
   for each in gcc make protoc-c ar ip ps mount umount flock chrt unshare nsenter; do
     command -v "$each" >/dev/null || lacking+=", $each"
   done
-  for each in libc.a libpam.so libprotobuf-c.a libseccomp.a libssl.so; do
+  for each in libc.a libpam.so libprotobuf-c.a libseccomp.a libssl.so libzstd.so; do
     [[ $(gcc -print-file-name="$each" 2>/dev/null) == /* ]] || lacking+=", $each"
   done
   printf '%s' "${lacking#, }"

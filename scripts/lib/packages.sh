@@ -1,6 +1,6 @@
 # The Debian packages that krg needs to build and run. Installs the missing packages and upgrades nothing.
 
-wanted_packages='gcc make libc6-dev libpam0g-dev libprotobuf-c-dev libseccomp-dev libssl-dev protobuf-c-compiler iproute2 util-linux procps psmisc python3 strace tmux htop vim-tiny zstd'
+wanted_packages='gcc make libc6-dev libpam0g-dev libprotobuf-c-dev libseccomp-dev libssl-dev libzstd-dev protobuf-c-compiler iproute2 util-linux procps psmisc python3 strace tmux htop vim-tiny zstd'
 
 # missing_packages: prints the packages in $wanted_packages that are not installed.
 missing_packages() {

@@ -16,7 +16,7 @@ ExclusiveArch: x86_64
 AutoReqProv: no
 Requires: %{krg_requires}
 Recommends: nodejs >= 1:20
-Suggests: htop, psmisc, zstd
+Suggests: htop, psmisc
 
 %description
 krg joins Linux machines into a cluster and transparently migrates running,

@@ -33,6 +33,7 @@ import {
 } from '../../agent/checkpoint/store';
 import { bootTimeMs } from '../../agent/platform/linux/proc/clocks';
 import { refusalLike } from '../helpers/refusal-matchers';
+import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 
 const acceptSource = (): Promise<undefined> => Promise.resolve(undefined);
 
@@ -69,7 +70,7 @@ async function writeCheckpoint(pid: number): Promise<CheckpointPaths> {
   const location = await nextLocation(pid);
   mkdirSync(location.images);
   await completeImages(location, manifest(pid, location.version));
-  await commitCheckpoint(location);
+  await commitCheckpoint(NATIVE_DIRECTORY, location);
   await removeUnfinished(location);
   return location;
 }
@@ -111,7 +112,7 @@ test('removes an unfinished checkpoint, also after a power failure', async () =>
 
 test('keeps the copy that a restart is using during the next checkpoint, but removes a stale copy', async () => {
   const { directory } = await writeCheckpoint(65_700);
-  const copy = await copyImages(directory, 'root', acceptSource);
+  const copy = await copyImages(NATIVE_DIRECTORY, directory, 'root', acceptSource);
   const privateDir = copy.ok ? dirname(copy.value) : '';
   await writeCheckpoint(65_700);
   expect(existsSync(join(privateDir, 'images', 'checkpoint.json'))).toBe(true);
@@ -123,7 +124,7 @@ test('keeps the copy that a restart is using during the next checkpoint, but rem
   await nextLocation(65_700);
   expect(existsSync(privateDir)).toBe(false);
   createStaleCopy();
-  await copyImages(directory, 'root', acceptSource);
+  await copyImages(NATIVE_DIRECTORY, directory, 'root', acceptSource);
   expect(existsSync(privateDir)).toBe(false);
 });
 

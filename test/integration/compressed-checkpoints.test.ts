@@ -5,6 +5,7 @@ import { mkdirSync, mkdtempSync, readdirSync, truncateSync, writeFileSync } from
 import { join } from 'node:path';
 import { compressMemory, makeDecompressedCopy } from '../../agent/platform/criu/compressed-memory';
 import { scratchDirectory } from '../helpers/scratch';
+import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 
 const MIB = 1 << 20;
 const MEMORY = Buffer.alloc(30 * MIB, 'much the same ');
@@ -23,11 +24,11 @@ function createCheckpointDisk(mebibytes: number): { readonly disk: string; reado
 test('refuses one of two concurrent decompressions that would leave too little free space', async () => {
   const { disk, checkpoint } = createCheckpointDisk(130);
   writeFileSync(join(checkpoint, 'pages-1.img'), MEMORY);
-  await compressMemory(checkpoint);
+  await compressMemory(NATIVE_DIRECTORY, checkpoint);
   writeFileSync(join(disk, 'others'), Buffer.alloc(20 * MIB));
   const copies = await Promise.allSettled([
-    makeDecompressedCopy(checkpoint),
-    makeDecompressedCopy(checkpoint),
+    makeDecompressedCopy(NATIVE_DIRECTORY, checkpoint),
+    makeDecompressedCopy(NATIVE_DIRECTORY, checkpoint),
   ]);
   const [refused, ...otherErrors] = copies.flatMap((copy) =>
     copy.status === 'rejected' ? [String(copy.reason)] : [],
@@ -40,7 +41,7 @@ test('refuses one of two concurrent decompressions that would leave too little f
 test('skips compression when the compressed copy could fill the disk', async () => {
   const { checkpoint } = createCheckpointDisk(120);
   writeFileSync(join(checkpoint, 'pages-1.img'), MEMORY);
-  await compressMemory(checkpoint);
+  await compressMemory(NATIVE_DIRECTORY, checkpoint);
   expect(readdirSync(checkpoint)).toEqual(['pages-1.img']);
 });
 
@@ -49,6 +50,6 @@ test('decompresses memory that is mostly zeros into a sparse file', async () => 
   const file = join(checkpoint, 'pages-1.img');
   writeFileSync(file, MEMORY.subarray(0, MIB));
   truncateSync(file, 200 * MIB);
-  await compressMemory(checkpoint);
-  expect(readdirSync(await makeDecompressedCopy(checkpoint))).toEqual(['pages-1.img']);
+  await compressMemory(NATIVE_DIRECTORY, checkpoint);
+  expect(readdirSync(await makeDecompressedCopy(NATIVE_DIRECTORY, checkpoint))).toEqual(['pages-1.img']);
 });

@@ -129,6 +129,18 @@ test.each([
   expect(readFileSync('/proc/self/status', 'utf8')).toContain(readFileSync(file, 'utf8'));
 });
 
+test('krg-compress is confined before it reads its input, in both directions', () => {
+  const [plain, packed] = [`${directory}/memory`, `${directory}/memory.zst`];
+  writeFileSync(plain, 'hostile bytes');
+  expectConfined(confinedCalls('krg-compress', ['compress', plain, packed, '99']), '0', 'hostile bytes');
+  expectConfined(
+    confinedCalls('krg-compress', ['decompress', packed, `${plain}-2`, '99']),
+    '0',
+    'hostile bytes',
+  );
+  expect(readFileSync(trace, 'utf8')).toMatch(/^chroot\(.* = 0$[^]*^setresuid\(65531, 65531, 65531\) += 0$/m);
+});
+
 test('krg-listener is confined before it accepts a connection', async () => {
   const listener = spawn(join(NATIVE_DIRECTORY, 'krg-listener'), [`${directory}/public`], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
@@ -158,4 +170,26 @@ test("krgrun's filter and the filter for tainted processes deny exactly their ca
       `i386 286 287 288 342 346 ${confined}`,
     ],
   ]);
+});
+
+// setresuid(2) and setresgid(2) ignore this ID, so a helper that accepted the ID would keep root's.
+const NO_ID = 2 ** 32 - 1;
+const signalRequest = (uid: number, gid: number): Buffer =>
+  encodeRequest('SignalRequest', {
+    uid,
+    gid,
+    kind: 'TARGET_PROCESS',
+    ids: [process.pid],
+    signal: 0,
+    sender: 0,
+  });
+
+test.each([
+  ['krg-procctl', 'UID', ['kill'], signalRequest(NO_ID, 1000)],
+  ['krg-procctl', 'GID', ['kill'], signalRequest(1000, NO_ID)],
+  ['krg-account', 'UID', [], encodeRequest('AccountQuery', { uid: NO_ID, isNamesOnly: true })],
+])('%s rejects the %s -1', (program, _, args, input) => {
+  const { status, stdout, stderr } = spawnSync(join(NATIVE_DIRECTORY, program), args, { input });
+  expect([status, String(stdout)]).toEqual([2, '']);
+  expect(String(stderr)).toContain('is not a user');
 });

@@ -115,7 +115,7 @@ export class CheckpointSource implements MigrationSource {
       this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
     await recreateOpenFiles(this.agent, directory, userOf(description));
     await assertPathOwners(this.agent, directory, userOf(description));
-    const images = await makeDecompressedCopy(directory, isBackupName);
+    const images = await makeDecompressedCopy(this.agent.nativeDirectory, directory, isBackupName);
     try {
       await this.sendImages(images, description, target, data);
     } finally {

@@ -1,6 +1,6 @@
-// Compresses the memory of a checkpoint (CRIU's pages-N.img files) with zstd(1), which typically halves the
+// Compresses the memory of a checkpoint (CRIU's pages-N.img files) with Zstandard, which typically halves the
 // disk usage. CRIU cannot read the compressed files, so each restart works on a temporary decompressed copy
-// of the checkpoint.
+// of the checkpoint. The confined helper krg-compress, from `nativeDirectory`, does both conversions.
 import { existsSync } from 'node:fs';
 import {
   copyFile,
@@ -23,15 +23,13 @@ import { bootTimeMs } from '../linux/proc/clocks';
 const PAGES_FILE = /^pages-\d+\.img$/;
 const SUFFIX = '.zst';
 const MIN_COMPRESS_BYTES = 1 << 20;
-const ZSTD_TIMEOUT_MS = 600_000;
+const CONVERSION_TIMEOUT_MS = 600_000;
 const MIN_FREE_BYTES = 64 << 20; // left free for other users of the disk
 const HEAD_BYTES = 14;
 const RESTART_COPY = /^\.v\d+\.restart-/;
 const MAX_COPY_AGE_MS = 24 * 3_600_000; // far longer than CRIU needs to read a copy
-// Lowers zstd's priority only moderately, because the checkpoint is not valid until compression ends.
-const NICE_INCREMENT = '10';
 
-/** The disk space reserved by running zstd processes, by device number. */
+/** The disk space reserved by running conversions, by device number. */
 const reservedBytes = new Map<number, number>();
 
 /** Whether the name is that of a CRIU image with memory pages, compressed or not. */
@@ -53,23 +51,23 @@ export function pagesFileName(images: string, name: string): string {
  * - the file is hard-linked with an earlier checkpoint;
  * - the file is mostly holes, which would count as used space on decompression;
  * - compression does not shrink the file;
- * - zstd(1) is missing or the disk lacks space.
+ * - the disk lacks space.
  */
-export async function compressMemory(images: string): Promise<void> {
+export async function compressMemory(nativeDirectory: string, images: string): Promise<void> {
   for (const entry of await readdir(images, { withFileTypes: true })) {
     const path = join(images, entry.name);
-    if (entry.isDirectory()) await compressMemory(path);
+    if (entry.isDirectory()) await compressMemory(nativeDirectory, path);
     if (!entry.isFile() || !PAGES_FILE.test(entry.name)) continue;
     const { nlink, size, blocks } = await lstat(path);
-    if (nlink === 1 && size >= MIN_COMPRESS_BYTES && 512 * blocks > size / 2) await compress(path, size);
+    if (nlink === 1 && size >= MIN_COMPRESS_BYTES && 512 * blocks > size / 2)
+      await compress(nativeDirectory, path, size);
   }
 }
 
-async function compress(path: string, size: number): Promise<void> {
+async function compress(nativeDirectory: string, path: string, size: number): Promise<void> {
   const compressed = `${path}${SUFFIX}`;
-  const command = ['nice', '-n', NICE_INCREMENT, 'zstd', '-q', '-1', '-o', compressed, path];
-  const isSmaller = await runWithReservation(compressed, size, command).then(
-    async () => (await lstat(compressed)).size < size,
+  const isSmaller = await convert(nativeDirectory, 'compress', path, compressed, size - 1).then(
+    () => true,
     () => false,
   );
   await rm(isSmaller ? path : compressed, { force: true });
@@ -84,13 +82,14 @@ async function compress(path: string, size: number): Promise<void> {
  * @throws if decompression or a disk operation fails
  */
 export async function makeDecompressedCopy(
+  nativeDirectory: string,
   checkpoint: string,
   isOmitted?: (name: string) => boolean,
 ): Promise<string> {
   await removeOldCopies(dirname(checkpoint));
   const privateDirectory = await mkdtemp(join(dirname(checkpoint), `.${basename(checkpoint)}.restart-`));
   const images = join(privateDirectory, 'images');
-  await removeCopyOnError(images, () => copyDecompressed(checkpoint, images, isOmitted));
+  await removeCopyOnError(images, () => copyDecompressed(nativeDirectory, checkpoint, images, isOmitted));
   return images;
 }
 
@@ -125,6 +124,7 @@ export async function removeOldCopies(parent: string): Promise<void> {
 
 // Uncompressed pages files are hard-linked instead of copied, if the file system supports hard links.
 async function copyDecompressed(
+  nativeDirectory: string,
   from: string,
   to: string,
   isOmitted?: (name: string) => boolean,
@@ -134,25 +134,25 @@ async function copyDecompressed(
     if (isOmitted?.(entry.name) === true) continue;
     const path = join(from, entry.name);
     const copy = join(to, entry.name);
-    if (entry.isDirectory()) await copyDecompressed(path, copy);
+    if (entry.isDirectory()) await copyDecompressed(nativeDirectory, path, copy);
     else if (entry.isSymbolicLink()) await symlink(await readlink(path), copy);
     else if (!isPagesFile(entry.name)) await copyFile(path, copy);
-    else if (entry.name.endsWith(SUFFIX)) await decompress(path, copy.slice(0, -SUFFIX.length));
+    else if (entry.name.endsWith(SUFFIX))
+      await decompress(nativeDirectory, path, copy.slice(0, -SUFFIX.length));
     else await link(path, copy).catch(() => copyFile(path, copy));
   }
 }
 
-async function decompress(path: string, copy: string): Promise<void> {
+async function decompress(nativeDirectory: string, path: string, copy: string): Promise<void> {
   try {
-    await runWithReservation(copy, await decompressedSize(path), ['zstd', '-q', '-d', '-o', copy, path]);
+    await convert(nativeDirectory, 'decompress', path, copy, await decompressedSize(path));
   } catch (error) {
     const detail = error instanceof ProgramFailure ? error.stderr.trim() : (error as Error).message;
     throw new Error(`${path} could not be decompressed: ${detail || 'timed out'}`);
   }
 }
 
-// Reads Frame_Content_Size from the zstd frame header (RFC 8878, section 3.1.1.1). zstd(1) does not write
-// more than this size.
+// Reads Frame_Content_Size from the zstd frame header (RFC 8878, section 3.1.1.1).
 async function decompressedSize(path: string): Promise<number> {
   const head = Buffer.alloc(HEAD_BYTES);
   const file = await open(path);
@@ -162,12 +162,14 @@ async function decompressedSize(path: string): Promise<number> {
   return flags >> 6 === 3 ? Number(head.readBigUInt64LE(at)) : head.readUInt32LE(at);
 }
 
-// Runs a command that writes at most `bytes` to `file`. Throws unless the disk has that much space beyond the
-// existing reservations. Reservations let several commands run concurrently without overfilling the disk.
-async function runWithReservation(
+// Runs krg-compress, which writes at most `bytes` to `file`. Throws unless the disk has that much space beyond
+// the existing reservations. Reservations let several conversions run concurrently without overfilling the disk.
+async function convert(
+  nativeDirectory: string,
+  direction: 'compress' | 'decompress',
+  input: string,
   file: string,
   bytes: number,
-  [program = '', ...args]: readonly string[],
 ): Promise<void> {
   const { dev } = await lstat(dirname(file));
   const { bavail, bsize } = await statfs(dirname(file));
@@ -175,7 +177,9 @@ async function runWithReservation(
   if (bavail * bsize - reservedByOthers - bytes < MIN_FREE_BYTES) throw new Error('not enough disk space');
   reservedBytes.set(dev, reservedByOthers + bytes);
   try {
-    await execFile(program, args, { timeout: ZSTD_TIMEOUT_MS });
+    await execFile(join(nativeDirectory, 'krg-compress'), [direction, input, file, String(bytes)], {
+      timeout: CONVERSION_TIMEOUT_MS,
+    });
   } finally {
     reservedBytes.set(dev, (reservedBytes.get(dev) ?? 0) - bytes);
   }

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { copyImages } from '../../../../agent/checkpoint/restart-images';
+import { NATIVE_DIRECTORY } from '../../../helpers/cluster-port';
 
 const acceptSource = (): Promise<undefined> => Promise.resolve(undefined);
 
@@ -19,7 +20,7 @@ beforeEach(() => {
 afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
 
 test('creates the copy in a root-only directory, hard-links the memory and copies the other images', async () => {
-  const copy = await copyImages(checkpointDir, 'root', acceptSource);
+  const copy = await copyImages(NATIVE_DIRECTORY, checkpointDir, 'root', acceptSource);
   if (!copy.ok) throw new Error(copy.error.message);
   expect(statSync(dirname(copy.value)).mode & 0o777).toBe(0o700);
   const inodes = (name: string): number[] =>
@@ -31,6 +32,6 @@ test('creates the copy in a root-only directory, hard-links the memory and copie
 
 test('removes a partial copy after a failure', async () => {
   writeFileSync(join(checkpointDir, 'remap-fpath.img'), 'this is no image');
-  await expect(copyImages(checkpointDir, 'root', acceptSource)).rejects.toThrow();
+  await expect(copyImages(NATIVE_DIRECTORY, checkpointDir, 'root', acceptSource)).rejects.toThrow();
   expect(readdirSync(tempDir)).toEqual(['v1']);
 });
