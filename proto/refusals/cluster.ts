@@ -104,8 +104,9 @@ export const CLUSTER_REFUSALS = {
     kind: 'bad-input',
     message: ({ uid, gid }: { uid: number; gid: number }) =>
       `UID ${uid} with GID ${gid} cannot own a rootless agent`,
-    summary: 'The UID or GID for a rootless agent is 0 or invalid.',
-    remedy: 'Choose a user whose UID and primary GID are not 0.',
+    summary: 'The UID or GID for a rootless agent is 0 or invalid, or the names are too long.',
+    remedy:
+      'Choose a user whose UID and primary GID are not 0, and whose user and group names together have at most 95 bytes.',
   },
   'remove-own-node': {
     kind: 'bad-input',

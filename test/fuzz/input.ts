@@ -19,7 +19,10 @@ export type FuzzTarget = (data: Buffer, mark: Mark) => void | Promise<void>;
 /** The fuzzed code runs on node 1, and the input comes from node 2. */
 export const TRUSTED: ClusterNode = { id: 2, name: 'n2', address: 'n2', port: 7700 };
 export const UNTRUSTED: ClusterNode = { ...TRUSTED, isUntrusted: true };
-export const ROOTLESS: ClusterNode = { ...TRUSTED, owner: { uid: 1000, gid: 1000 } };
+export const ROOTLESS: ClusterNode = {
+  ...TRUSTED,
+  owner: { uid: 1000, gid: 1000, userName: 'alice', groupName: 'users' },
+};
 /** A process of node 1 that runs on node 2, and that process's owner. */
 export const GUEST = { pid: localRange(1).low, node: 2, uid: 1000, gid: 1000, treeRoot: 0, nmigs: 1 };
 

@@ -41,7 +41,7 @@ server.listen(0, '127.0.0.1', () => tls
 describe.each(['client', 'server'])('a %s with the longest valid names', (sender) => {
   test.each(PADDINGS)('pads its chain with %s', async (_name, padding, expected) => {
     const authority = await createAuthority('c'.repeat(100), new Date());
-    const kind = { owner: { uid: 2 ** 32 - 2, gid: 2 ** 32 - 2 } };
+    const kind = { owner: { uid: 2 ** 32 - 2, gid: 2 ** 32 - 2, userName: 'u'.repeat(95), groupName: '' } };
     const identity = { nodeId: 1000, nodeName: 'n'.repeat(63), address: 'a'.repeat(253), port: 65535, kind };
     const { certPem: cert, keyPem: key } = await issueNodeCertificate(authority, identity, new Date());
     expect(cert.length).toBeLessThan(2560); // the limit in a roster

@@ -423,7 +423,11 @@ describe('unread replies', () => {
 
 test.each([
   ['while its guests are being confirmed', { isUntrusted: true }, false],
-  ['without reading the acknowledgments', { owner: { uid: 1, gid: 1 } }, true],
+  [
+    'without reading the acknowledgments',
+    { owner: { uid: 1, gid: 1, userName: 'alice', groupName: 'users' } },
+    true,
+  ],
 ])('drops the watch of a node that sends updates %s', (_label, kind, writableNeedDrain) => {
   const stream = Object.assign(new EventEmitter(), { writableNeedDrain, cancel: jest.fn() });
   Object.assign(stream, { write: jest.fn(), pause: jest.fn() });

@@ -22,9 +22,10 @@ import type { OwnAddress } from './own-address';
 import type { JoinServer } from './join-server';
 import { isRootlessAuthority } from './node-files';
 import { fingerprintOf } from '../rpc/member-certificate';
-import { isValidOwner } from '../rpc/member-names';
+import { isValidOwner, type Owner } from '../rpc/member-names';
 import { toRefusalMessage } from '../rpc/peer-client';
-import { failure, refusal, refuse } from '../../../proto/errors';
+import { failure, ok, refusal, refuse, refused, type Result } from '../../../proto/errors';
+import { accountNameOf, groupNames } from '../../platform/linux/user-names';
 import type { RosterExchange } from './roster-exchange';
 
 type Dependencies = Pick<ClusterContext, 'identity' | 'journal' | 'peers' | 'roster'>;
@@ -39,18 +40,15 @@ export class AdminRequests {
 
   async createToken({ hours, maxUses, uid, gid, untrusted }: TokenRequest__Output): Promise<TokenReply> {
     return this.withAuthority(async ({ authority, joinServer }) => {
-      const owner = uid === 0 ? undefined : { uid, gid };
-      if ((owner !== undefined || untrusted) && isRootlessAuthority(this.agent.identity.ca.toString()))
+      if ((uid !== 0 || untrusted) && isRootlessAuthority(this.agent.identity.ca.toString()))
         return {
           refusal: toRefusalMessage(
             refusal('token-option-in-rootless-cluster', { option: untrusted ? '--untrusted' : '--user' }),
           ),
         };
-      if (owner !== undefined && !isValidOwner(owner))
-        return {
-          refusal: toRefusalMessage(refusal('invalid-token-owner', { uid, gid })),
-        };
-      const token = authority.tokens.create(hours, maxUses, Date.now(), owner, untrusted);
+      const owner = uid === 0 ? ok(undefined) : await lookUpOwner(uid, gid);
+      if (!owner.ok) return { refusal: toRefusalMessage(owner.error) };
+      const token = authority.tokens.create(hours, maxUses, Date.now(), owner.value, untrusted);
       if (!token.ok) return { refusal: toRefusalMessage(token.error) };
       const portError = await syncJoinPort(joinServer);
       return portError === undefined
@@ -141,6 +139,17 @@ export class AdminRequests {
   ): Promise<Reply | Pick<TokenReply, 'refusal'>> {
     const services = this.host?.services ?? refuse('static-membership');
     return services.ok ? action(services.value) : { refusal: toRefusalMessage(services.error) };
+  }
+}
+
+async function lookUpOwner(uid: number, gid: number): Promise<Result<Owner>> {
+  try {
+    const userName = await accountNameOf(uid);
+    if (userName === undefined) return refuse('token-user-not-found', { user: String(uid) });
+    const owner = { uid, gid, userName, groupName: groupNames().get(gid) ?? '' };
+    return isValidOwner(owner) ? ok(owner) : refuse('invalid-token-owner', { uid, gid });
+  } catch (error) {
+    return refused(failure(`cannot look up user ${uid}`, error));
   }
 }
 

@@ -1,6 +1,6 @@
 // The store of join tokens on the CA node, which holds the cluster's certificate authority. Records
 // survive a power loss, and are kept until the token expires or is revoked, even if the token is used up.
-import { kindOf, type MemberKind, type Owner } from '../rpc/member-names';
+import { isValidOwner, kindOf, type MemberKind, type Owner } from '../rpc/member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
 import { deriveTokenKey, newToken, formatToken } from './token-format';
 import type { TokenStatus } from '../../../proto';
@@ -38,6 +38,11 @@ interface RetiredToken {
   readonly reason: 'token-expired' | 'token-revoked';
 }
 
+function isComplete({ isUntrusted, maxUses, owner }: TokenRecord): boolean {
+  const hasLimits = typeof isUntrusted === 'boolean' && typeof maxUses === 'number';
+  return hasLimits && (owner === undefined || isValidOwner(owner));
+}
+
 export class JoinTokens {
   private readonly recordStore: RecordStore<TokenRecord>;
   private tokens: TokenRecord[];
@@ -50,9 +55,9 @@ export class JoinTokens {
   ) {
     this.recordStore = new RecordStore(directory, 'power');
     this.tokens = this.recordStore.readAll();
-    // Fail closed: a token of an older version must not admit a trusted node, or any number of nodes.
-    for (const token of this.tokens)
-      if (typeof token.isUntrusted !== 'boolean' || typeof token.maxUses !== 'number') this.remove(token);
+    // Fail closed: a token of an older version must not admit a trusted node, any number of nodes, or an owner
+    // without a name.
+    for (const token of this.tokens) if (!isComplete(token)) this.remove(token);
   }
 
   /**

@@ -2,16 +2,24 @@
 // three kinds of member:
 // - `krg-node-ID`: a trusted node, whose claims about any user are accepted.
 // - `krg-host-ID`: an untrusted node, which runs other nodes' processes but cannot control other nodes.
-// - `krg-tasks-ID-UID-GID`: a rootless agent, which runs only one user's JavaScript tasks.
+// - `krg-tasks-ID-UID-GID-NAMES`: a rootless agent, which runs only one user's JavaScript tasks. NAMES is
+//   `USER:GROUP` in base64url.
 //
 // If the node ID had an earlier holder, the CN ends with `.TENURE`; see `NamedMember.tenure`.
 //
 // This module is separate from certificates.ts, so that a running agent need not load the X.509 libraries.
 import { CLUSTER_SIZES, isNodeId, type ClusterSize } from '../../../proto/pid';
-/** The user who runs a rootless agent, by UID and GID on the cluster's machines. Never root. */
+
+/**
+ * The user who runs a rootless agent, as the CA node knows that user. Never root. The same IDs can denote
+ * another user on another node, so nodes compare the names too.
+ */
 export interface Owner {
   readonly uid: number;
   readonly gid: number;
+  readonly userName: string;
+  /** Empty if /etc/group does not name the group. */
+  readonly groupName: string;
 }
 
 /** The trust level of a member. A member with neither field is a trusted node. */
@@ -41,8 +49,9 @@ const TRUSTED_NAME_PATTERN = /^krg-node-([1-9]\d*)$/;
 // The other kinds have different prefixes, so that code that checks for a trusted node never matches them by
 // accident.
 const UNTRUSTED_NAME_PATTERN = /^krg-host-([1-9]\d*)$/;
-const ROOTLESS_NAME_PATTERN = /^krg-tasks-([1-9]\d*)-([1-9]\d*)-([1-9]\d*)$/;
+const ROOTLESS_NAME_PATTERN = /^krg-tasks-([1-9]\d*)-([1-9]\d*)-([1-9]\d*)-([\w-]+)$/;
 const TENURE_PATTERN = /^(.*)\.([1-9]\d{0,14})$/;
+const MAX_OWNER_NAMES_BYTES = 96; // keeps the certificate within the limits of the roster and the handshake
 const INVALID_UID = 2 ** 32 - 1; // (uid_t) -1, which the setuid family treats as "leave unchanged"
 
 /** Copies only the `MemberKind` fields of a member, for example to issue a new certificate. */
@@ -68,7 +77,7 @@ export function isSameHolder(left: NamedMember, right: NamedMember): boolean {
 /** Returns the common name for a member's certificate. */
 export function commonNameOf({ id, owner, isUntrusted, tenure = 0 }: NamedMember): string {
   const suffix = tenure === 0 ? '' : `.${tenure}`;
-  if (owner !== undefined) return `krg-tasks-${id}-${owner.uid}-${owner.gid}${suffix}`;
+  if (owner !== undefined) return `krg-tasks-${id}-${owner.uid}-${owner.gid}-${encodeNames(owner)}${suffix}`;
   return isUntrusted === true ? `krg-host-${id}${suffix}` : `krg-node-${id}${suffix}`;
 }
 
@@ -100,14 +109,25 @@ function parseName(name: string): NamedMember | undefined {
 }
 
 function parseRootlessName(commonName: string): NamedMember | undefined {
-  const [id = 0, uid = 0, gid = 0] = (ROOTLESS_NAME_PATTERN.exec(commonName)?.slice(1) ?? []).map(Number);
-  const owner = { uid, gid };
-  return isNodeId(id) && isValidOwner(owner) ? { id, owner } : undefined;
+  const [, node, uid, gid, names = ''] = ROOTLESS_NAME_PATTERN.exec(commonName) ?? [];
+  const [userName = '', groupName = ''] = Buffer.from(names, 'base64url').toString().split(':');
+  const [id, owner] = [Number(node), { uid: Number(uid), gid: Number(gid), userName, groupName }];
+  return isNodeId(id) && isValidOwner(owner) && encodeNames(owner) === names ? { id, owner } : undefined;
 }
 
-/** Returns whether the user may own a rootless agent. UID 0 and GID 0 are not allowed. */
-export function isValidOwner({ uid, gid }: Owner): boolean {
-  return [uid, gid].every((number) => Number.isInteger(number) && number > 0 && number < INVALID_UID);
+// An account's name can contain almost any character, but no colon.
+function encodeNames({ userName, groupName }: Owner): string {
+  return Buffer.from(`${userName}:${groupName}`).toString('base64url');
+}
+
+/** Returns whether the user may own a rootless agent. UID 0, GID 0 and a user without a name are not allowed. */
+export function isValidOwner({ uid = 0, gid = 0, userName = '', groupName = '' }: Partial<Owner>): boolean {
+  const names = `${userName}:${groupName}`;
+  return (
+    [uid, gid].every((number) => Number.isInteger(number) && number > 0 && number < INVALID_UID) &&
+    /^[^:]+:[^:]*$/.test(names) &&
+    Buffer.byteLength(names) <= MAX_OWNER_NAMES_BYTES
+  );
 }
 
 /**

@@ -130,13 +130,15 @@ interface PeerRequestFields extends UntrustedRequest {
  * Overwrites the user identity in a rootless agent's request with the agent's owner, whatever the request
  * claims.
  */
-export function withOwnerIdentity<Message extends object>({ uid, gid }: Owner, message: Message): Message {
+export function withOwnerIdentity<Message extends object>(owner: Owner, message: Message): Message {
+  const { uid, gid, userName, groupName } = owner;
+  const groupNames = groupName === '' ? {} : { [gid]: groupName };
   const { start, actor } = message as { readonly start?: object | null; readonly actor?: object | null };
   const overrides = {
     ...(start === undefined || start === null
       ? {}
-      : { start: { ...start, uid, gid, credentials: Buffer.alloc(0), limits: null } }),
-    ...(actor === undefined ? {} : { actor: { uid, gid, pid: 0 } }),
+      : { start: { ...start, uid, gid, userName, groupNames, credentials: Buffer.alloc(0), limits: null } }),
+    ...(actor === undefined ? {} : { actor: { uid, gid, userName, pid: 0 } }),
   };
   return { ...message, ...overrides };
 }
@@ -205,7 +207,7 @@ export function callDenialReason(
  * @returns the reason for denial, or undefined if the call is allowed
  */
 export function taskDenialReason(
-  { start }: { readonly start?: { readonly pid: number; readonly uid?: number } | null },
+  { start }: { readonly start?: ({ readonly pid: number } & NamedUser) | null },
   caller: number,
   owner?: Owner,
   { isUntrusted }: MemberKind = {},
@@ -215,17 +217,27 @@ export function taskDenialReason(
   if (start === undefined || start === null) return undefined;
   const home = homeNode(start.pid) ?? parseAlias(start.pid)?.node;
   if (home !== caller) return `only the home node of ${start.pid} may start it, not node ${caller}`;
-  return foreignUserReason(start.uid, owner);
+  return foreignUserReason(start, owner);
+}
+
+/** A user's ID, with the name that the user's own node reports. */
+interface NamedUser {
+  readonly uid?: number;
+  readonly userName?: string | undefined;
+}
+
+function isOwner({ uid, userName }: NamedUser, owner: Owner): boolean {
+  return uid === owner.uid && userName === owner.userName;
 }
 
 /**
- * Returns a reason for denial if a task of user `uid` would run on another user's rootless agent. The task
+ * Returns a reason for denial if a task of `user` would run on another user's rootless agent. The task
  * would have the owner's privileges there, and the owner could read and modify the task.
  */
-export function foreignUserReason(uid: number | undefined, owner: Owner | undefined): string | undefined {
-  return owner === undefined || uid === owner.uid
+export function foreignUserReason(user: NamedUser, owner: Owner | undefined): string | undefined {
+  return owner === undefined || isOwner(user, owner)
     ? undefined
-    : `the rootless agent runs only tasks of user ${owner.uid}`;
+    : `the rootless agent runs only tasks of user ${owner.uid} (${owner.userName})`;
 }
 
 /**
@@ -233,7 +245,7 @@ export function foreignUserReason(uid: number | undefined, owner: Owner | undefi
  * trusted node may. Always true without `owner`, as in a cluster that belongs to a single user.
  */
 export function isOwnerOrRoot(actor: Actor__Output | null, owner: Owner | undefined): boolean {
-  return owner === undefined || (actor !== null && (actor.uid === 0 || actor.uid === owner.uid));
+  return owner === undefined || (actor !== null && (actor.uid === 0 || isOwner(actor, owner)));
 }
 
 function treePidIn({ description, tree, pid = 0 }: PeerRequestFields): number {

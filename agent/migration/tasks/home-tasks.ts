@@ -149,11 +149,9 @@ export class HomeTasks {
     const pid = this.clusterPid(caller.pid);
     if (this.find(pid) !== undefined) return refuse('task-already-running', { pid });
     const credentials = this.readCredentials(caller);
-    // A rootless agent sends its owner's UID and GID on the cluster's machines, instead of the caller's.
-    const { uid, gid } = this.hostContext.peers.self.owner ?? caller;
+    // A rootless agent sends its owner's IDs and name on the cluster's machines, instead of the caller's.
+    const { uid, gid, userName = UNKNOWN_USER_NAME } = this.hostContext.peers.self.owner ?? caller;
     const key = requested.key.length > 0 ? requested.key : randomBytes(KEY_BYTES);
-    const userName =
-      this.hostContext.peers.self.owner === undefined ? (caller.userName ?? UNKNOWN_USER_NAME) : '';
     if (!credentials.ok) return credentials;
     const start = { ...requested, pid, uid, gid, userName, ...credentials.value, key };
     return ok({ ...start, groupNames: reportedGroupNames({ groups: groupsOf(start) }) });

@@ -99,26 +99,19 @@ export function groupsOf(start: TaskIdentity): number[] {
   return [start.gid, gids.real, gids.effective, gids.saved, ...groups];
 }
 
-/**
- * Returns why this node must not run a task from another node for the task's user, or undefined if it may. The
- * group of a rootless agent's task is not compared, because the administrator has assigned that group.
- */
+/** Returns why this node must not run a task from another node for the task's user, or undefined if it may. */
 export async function whyTaskUserRefused(
   agent: Parameters<typeof whyAccountRefused>[0],
   start: TaskStart__Output,
 ): Promise<Refusal | undefined> {
-  const { pid, uid, gid, userName, groupNames, credentials } = start;
+  const { pid, uid, gid, userName, groupNames } = start;
   if (homeOf(pid) === agent.config.node.id) return undefined;
   if ((await whyOtherAccount(uid, userName)) !== undefined)
     return refusal('task-uid-mismatch', {
       uid,
       homeName: userName === UNKNOWN_USER_NAME ? 'unassigned' : userName,
     });
-  const accountReason = await whyAccountRefused(
-    agent,
-    { uid, gid, groups: groupsOf(start) },
-    credentials.length > 0 ? groupNames : undefined,
-  );
+  const accountReason = await whyAccountRefused(agent, { uid, gid, groups: groupsOf(start) }, groupNames);
   const realTimeReason = mustRunIdle(agent.config, pid) ? whyTaskNotIdle(start) : undefined;
   return accountReason ?? realTimeReason ?? claimUid(agent.config, uid, userName);
 }

@@ -54,7 +54,7 @@ export class TaskGeneration {
   ) {
     this.nodeName = hostContext.peers.name(node);
     const target = hostContext.peers.members.find(({ id }) => id === node);
-    const ownerReason = foreignUserReason(start.uid, target?.owner);
+    const ownerReason = foreignUserReason(start, target?.owner);
     this.obstacle =
       ownerReason === undefined
         ? target && untrustedTargetRefusal(hostContext.peers, target, { kind: 'task' })

@@ -243,6 +243,44 @@ test("lets users signal their own tasks from either kind of node, but not other 
   expect(await bobTask.end()).toMatchObject({ code: 0 });
 });
 
+/** Runs `body` while Alice's UID belongs to Carol on n2. */
+async function whileCarolHasUid(body: () => Promise<void>): Promise<void> {
+  await lab.output('n2', ['sed', '-i', 's/^nobody:/carol:/', '/etc/passwd']);
+  try {
+    await body();
+  } finally {
+    await lab.output('n2', ['sed', '-i', 's/^carol:/nobody:/', '/etc/passwd']);
+  }
+}
+
+test("separates the laptop's owner from another user who has the owner's UID on a node", async () => {
+  const finished = join(scratch.path, 'finished');
+  writeFileSync(finished, '');
+  const task = ['--task', LINES, finished];
+  const asCarol = (...argv: string[]): Promise<CommandResult> =>
+    lab.exec('n2', [...as(ALICE), ...argv], { cwd: '/' });
+  const aliceTask = await start('n3', 'not-for-carol');
+  await whileCarolHasUid(async () => {
+    const sleep = lab.spawn('n2', [...as(ALICE), 'sh', '-c', 'echo $$; read line'], { cwd: '/' });
+    const [, carolPid = ''] = await sleep.waitForOutput(/(\d+)\n/);
+    const attempts = [
+      await runOnLaptop('krgrun', '--node', 'n2', ...task),
+      await runOnLaptop('krgkill', carolPid),
+      await asCarol('krgrun', '--node', 'laptop', ...task),
+      await asCarol('krgkill', String(aliceTask.pid)),
+    ];
+    expect(attempts.map(({ stderr }) => stderr)).toEqual([
+      expect.stringContaining('[task-uid-mismatch]'),
+      expect.stringContaining('[uid-mismatch]'),
+      expect.stringContaining('[task-user-not-accepted]'),
+      expect.stringContaining('Operation not permitted'),
+    ]);
+    sleep.stdin.end('\n');
+    expect(await sleep.result()).toMatchObject({ code: 0 });
+  });
+  expect(await aliceTask.end()).toMatchObject({ code: 0 });
+});
+
 test('balances tasks from an overloaded laptop to the other nodes, which can drain them again', async () => {
   const file = join(scratch.path, 'busy');
   const started = [...Array.from({ length: 5 }, () => '--home'), '--best'].map((placement) =>

@@ -21,7 +21,7 @@ import { FuzzInput, gatedMessage, GUEST, ROOTLESS, TRUSTED, UNTRUSTED, type Fuzz
 interface Request {
   readonly pid?: number;
   readonly tree?: { readonly pid: number } | null;
-  readonly actor?: { readonly uid: number } | null;
+  readonly actor?: { readonly uid: number; readonly userName?: string } | null;
   readonly start?: { readonly pid: number; readonly uid: number } | null;
 }
 
@@ -58,7 +58,11 @@ function playRequest(input: FuzzInput): void {
   if (received === undefined) return;
   const request = sender.owner === undefined ? received : withOwnerIdentity(sender.owner, received);
   if (callDenialReason(method, request, sender.id, ENDPOINTS, sender) !== undefined) return;
-  if (sender === ROOTLESS && request.actor !== undefined) assert.equal(request.actor?.uid, sender.owner?.uid);
+  if (sender === ROOTLESS && request.actor !== undefined)
+    assert.deepEqual(
+      [request.actor?.uid, request.actor?.userName],
+      [sender.owner?.uid, sender.owner?.userName],
+    );
   if (sender !== UNTRUSTED) return;
   assert(!ROOT_CALLS.includes(method));
   if (GUEST_CALLS.includes(method)) assert.equal(request.tree?.pid ?? request.pid, GUEST.pid);

@@ -137,7 +137,7 @@ test.each([
 
 test('admits only rootless agents with a user token, and keeps that role on renewal', async () => {
   const { authority, roster } = startAuthority();
-  const owner = { uid: 1000, gid: 100 };
+  const owner = { uid: 1000, gid: 100, userName: 'alice', groupName: 'users' };
   const created = authority.tokens.create(1, 0, now.getTime(), owner);
   const userToken = parseToken(created.ok ? created.value : '')?.id ?? '';
   expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 1000 }]);
@@ -152,7 +152,9 @@ test('admits only rootless agents with a user token, and keeps that role on rene
     signRenewal(requests[1] ?? '', firstKey),
     new Date(now.getTime() + 1000),
   );
-  expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe('CN=krg-tasks-2-1000-100');
+  expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe(
+    'CN=krg-tasks-2-1000-100-YWxpY2U6dXNlcnM',
+  );
   expect(roster.nodes).toMatchObject([{ id: 2, owner }]);
   expect(await admitMachine(authority, createToken(authority), 2)).toBe(3);
   expect(roster.nodes[1]?.owner).toBeUndefined();
@@ -182,7 +184,12 @@ test('admits an untrusted node with an untrusted token, and keeps that role on r
 
 test('admits at most four rootless agents per token, because each uses up an ID', async () => {
   const { authority, roster } = startAuthority();
-  const created = authority.tokens.create(1, 0, now.getTime(), { uid: 1000, gid: 100 });
+  const created = authority.tokens.create(1, 0, now.getTime(), {
+    uid: 1000,
+    gid: 100,
+    userName: 'alice',
+    groupName: 'users',
+  });
   const token = parseToken(created.ok ? created.value : '')?.id ?? '';
   const join = (machine: number): Promise<number | string> =>
     admitMachine(authority, token, machine, {

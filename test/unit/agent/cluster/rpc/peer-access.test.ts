@@ -118,7 +118,8 @@ const UNTRUSTED_METHODS = [
   'Steal',
 ];
 const GUEST_METHODS = ['TransferLocks', 'TransferSockets'];
-const ALICE: Owner = { uid: 1000, gid: 1001 };
+// The handlers compare the name with this machine's account, so Alice uses an account that every machine has.
+const ALICE: Owner = { uid: 65_534, gid: 1001, userName: 'nobody', groupName: 'users' };
 
 let clusterCa: KeyedCertificate, server: PeerListener, port: number, directory: string, roster: Roster;
 let reachedHandlers: string[] = [];
@@ -343,8 +344,8 @@ test('restricts a rootless agent to its permitted methods and to the identity of
   }
   expect(reachedHandlers).toContain('migrations.migrate');
   expect(actors).toEqual([
-    { ...ALICE, pid: 0 },
-    { ...ALICE, pid: 0 },
+    { uid: ALICE.uid, gid: 1001, userName: 'nobody', pid: 0 },
+    { uid: ALICE.uid, gid: 1001, userName: 'nobody', pid: 0 },
   ]); // the request claimed to be from root
   await callEveryMethod(tlsOptionsOf(await certificateOf(clusterCa, 2)), { pid: 2 << 16, from: 2 });
   // A trusted node authenticates its own users, so the actor in its request is kept.
@@ -422,9 +423,10 @@ test('limits the open calls of an untrusted node across all its connections', as
 });
 
 test.each<[string, Owner]>([
-  ['root', { uid: 0, gid: 1001 }],
-  ["root's group", { uid: 1000, gid: 0 }],
-  ['UID -1, which setuid(2) treats as no user', { uid: 2 ** 32 - 1, gid: 1001 }],
+  ['root', { ...ALICE, uid: 0 }],
+  ["root's group", { ...ALICE, gid: 0 }],
+  ['UID -1, which setuid(2) treats as no user', { ...ALICE, uid: 2 ** 32 - 1 }],
+  ['a user without a name, which would match every account', { ...ALICE, userName: '' }],
 ])('rejects a rootless agent certificate issued for %s', async (_label, owner) => {
   expect(
     await callEveryMethod(tlsOptionsOf(await certificateOf(clusterCa, 5, now, { owner })), {
@@ -435,20 +437,42 @@ test.each<[string, Owner]>([
 });
 
 test('confines a rootless agent to sending and accepting the tasks of its owner', () => {
-  const start = { pid: alias(5, 100), uid: 0, gid: 0, file: 'x.ts' };
+  const start = {
+    pid: alias(5, 100),
+    uid: 0,
+    gid: 0,
+    userName: 'carol',
+    groupNames: { 1001: 'docker' },
+    file: 'x.ts',
+  };
   expect(withOwnerIdentity(ALICE, { kind: 'prepare', start })).toEqual({
     kind: 'prepare',
-    start: { ...start, ...ALICE, credentials: Buffer.alloc(0), limits: null },
+    start: {
+      ...start,
+      uid: ALICE.uid,
+      gid: 1001,
+      userName: 'nobody',
+      groupNames: { 1001: 'users' },
+      credentials: Buffer.alloc(0),
+      limits: null,
+    },
   });
   expect(withOwnerIdentity(ALICE, { kind: 'due', start: null })).toEqual({ kind: 'due', start: null });
-  expect(taskDenialReason({ start: { pid: alias(2, 100), uid: 1000 } }, 2, ALICE)).toBeUndefined();
-  for (const uid of [0, 1001])
-    expect(taskDenialReason({ start: { pid: alias(2, 100), uid } }, 2, ALICE)).toBe(
-      'the rootless agent runs only tasks of user 1000',
-    );
-  const isPermitted = (uid: number, own?: Owner): boolean => isOwnerOrRoot({ uid, gid: uid, pid: 0 }, own);
+  const denialOf = (uid: number, userName: string): string | undefined =>
+    taskDenialReason({ start: { pid: alias(2, 100), uid, userName } }, 2, ALICE);
+  expect(denialOf(ALICE.uid, 'nobody')).toBeUndefined();
+  for (const denial of [
+    denialOf(0, 'root'),
+    denialOf(1001, 'nobody'),
+    denialOf(ALICE.uid, 'carol'),
+    denialOf(ALICE.uid, ''),
+  ])
+    expect(denial).toBe('the rootless agent runs only tasks of user 65534 (nobody)');
+  const isPermitted = (uid: number, own?: Owner, userName = 'nobody'): boolean =>
+    isOwnerOrRoot({ uid, gid: uid, userName, pid: 0 }, own);
+  expect(isPermitted(ALICE.uid, ALICE, 'carol')).toBe(false);
   expect([
-    isPermitted(1000, ALICE),
+    isPermitted(ALICE.uid, ALICE),
     isPermitted(0, ALICE),
     isPermitted(1001, ALICE),
     isOwnerOrRoot(null, ALICE),

@@ -18,7 +18,12 @@ import { createMembership, isDegraded, selfUpdate } from '../../../../../agent/c
 import { sampleEntry, sampleProcess } from '../../../cli/standalone/samples';
 
 const rootNode = { id: 2, name: 'n2', address: '10.0.0.2', port: 7700 };
-const rootlessNode = { ...rootNode, id: 5, name: 'laptop', owner: { uid: 1000, gid: 1000 } };
+const rootlessNode = {
+  ...rootNode,
+  id: 5,
+  name: 'laptop',
+  owner: { uid: 1000, gid: 1000, userName: 'alice', groupName: 'users' },
+};
 const untrustedNode = { ...rootNode, id: 4, name: 'n4', isUntrusted: true } as const;
 const GUEST = (1 << 16) + 70;
 const NO_GUESTS = new Map<number, never>();
@@ -205,13 +210,23 @@ test.each([
   ['krg-host-4', { id: 4, isUntrusted: true }],
   ['krg-host-0', undefined],
   ['krg-host-4-1000-100', undefined],
-  ['krg-tasks-5-1000-100', { id: 5, owner: { uid: 1000, gid: 100 } }],
-  ['krg-tasks-5-0-100', undefined],
-  ['krg-tasks-5-1000-0', undefined],
-  ['krg-tasks-256-1000-100', undefined],
-  ['krg-tasks-5-4294967295-100', undefined],
+  [
+    'krg-tasks-5-1000-100-YWxpY2U6dXNlcnM',
+    { id: 5, owner: { uid: 1000, gid: 100, userName: 'alice', groupName: 'users' } },
+  ],
+  [
+    'krg-tasks-5-1000-100-YS5iQMO8Og.2',
+    { id: 5, tenure: 2, owner: { uid: 1000, gid: 100, userName: 'a.b@ü', groupName: '' } },
+  ],
+  ['krg-tasks-5-1000-100', undefined],
+  ['krg-tasks-5-1000-100-OnVzZXJz', undefined], // no user name
+  ['krg-tasks-5-1000-100-YTpiOmM', undefined], // three names
+  ['krg-tasks-5-0-100-YWxpY2U6dXNlcnM', undefined],
+  ['krg-tasks-5-1000-0-YWxpY2U6dXNlcnM', undefined],
+  ['krg-tasks-256-1000-100-YWxpY2U6dXNlcnM', undefined],
+  ['krg-tasks-5-4294967295-100-YWxpY2U6dXNlcnM', undefined],
   ['krg-tasks-5-1000', undefined],
-  ['krg-tasks-05-1000-100', undefined],
+  ['krg-tasks-05-1000-100-YWxpY2U6dXNlcnM', undefined],
   [['krg-node-3', 'krg-node-4'], undefined],
   [undefined, undefined],
 ])('the common name %j identifies the member %j', (name, member) => {
