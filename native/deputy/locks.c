@@ -21,7 +21,6 @@
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -30,7 +29,7 @@
 enum { MAX_FILES = 256, CONNECT_ATTEMPTS = 100 };
 static const struct timespec RETRY_DELAY = {.tv_nsec = 100000000};
 
-/* The program's descriptors of locked files, which the environment variable KRG_LOCKED lists. */
+/* The program's descriptors of locked files, from `locked_fds` in the deputy's plan. */
 static struct locked_file {
     int fd;
     /*
@@ -136,15 +135,11 @@ static void register_with_homefs(struct locked_file *file, const char *address, 
     close(pair[1]); /* If krg-homefs kept no copy, serve_locks() sees EOF and releases the locks. */
 }
 
-static void load_locked_files(void) {
+static void load_locked_files(const DeputyPlan *plan) {
     struct stat file;
-    int fd;
-    for (const char *at = getenv("KRG_LOCKED"); at != NULL && *at != '\0' && file_count < MAX_FILES;
-         at = strchr(at, ',')) {
-        if (*at == ',') at++;
-        if (sscanf(at, "%d", &fd) == 1 && fstat(fd, &file) == 0)
-            files[file_count++] = (struct locked_file){fd, -1, file.st_dev, file.st_ino};
-    }
+    for (size_t i = 0; i < plan->n_locked_fds && file_count < MAX_FILES; i++)
+        if (fstat(plan->locked_fds[i], &file) == 0)
+            files[file_count++] = (struct locked_file){plan->locked_fds[i], -1, file.st_dev, file.st_ino};
 }
 
 static void close_other_fds(int kept) {
@@ -160,11 +155,11 @@ static void close_other_fds(int kept) {
 }
 
 _Noreturn static void run_lock_holder(const int gate[2], char **arguments, const char *address,
-                                      uint32_t pid) {
+                                      const DeputyPlan *plan) {
     char byte;
     set_process_title(arguments, "krg-locks");
     setsid();
-    load_locked_files();
+    load_locked_files(plan);
     /* Wait until the deputy has its own descriptor table. */
     while (read(gate[0], &byte, 1) < 0 && errno == EINTR) continue;
     close_other_fds(gate[1]);
@@ -173,7 +168,7 @@ _Noreturn static void run_lock_holder(const int gate[2], char **arguments, const
     for (int i = 0; i < file_count; i++) {
         int first = 0;
         while (!is_same_file(&files[first], &files[i])) first++;
-        if (first == i) register_with_homefs(&files[i], address, pid);
+        if (first == i) register_with_homefs(&files[i], address, plan->pid);
     }
     serve_locks();
 }
@@ -187,14 +182,14 @@ static pid_t fork_sharing_fds(void) {
     return child;
 }
 
-void start_lock_holder(char **arguments, uint32_t pid) {
+void start_lock_holder(char **arguments, const DeputyPlan *plan) {
     enum { CLOSE_TIMEOUT_MS = 1000 };
     const char *address = getenv("KRG_LOCKS");
     int gate[2];
     if (address == NULL || *address == '\0') return;
     while (pipe(gate) != 0) nanosleep(&RETRY_DELAY, NULL);
     pid_t child = fork_sharing_fds(); /* Fork twice, so that krg-locks is reparented to init. */
-    if (child == 0 && fork_sharing_fds() == 0) run_lock_holder(gate, arguments, address, pid);
+    if (child == 0 && fork_sharing_fds() == 0) run_lock_holder(gate, arguments, address, plan);
     if (child == 0) _exit(0);
     while (waitpid(child, NULL, __WALL) < 0 && errno == EINTR) continue;
     while (unshare(CLONE_FILES) != 0) nanosleep(&RETRY_DELAY, NULL);

@@ -3,11 +3,11 @@
  * node.
  */
 #pragma once
-#include <stdint.h>
+#include "lib/control.h"
 
 /*
- * Starts krg-locks, which takes over the locks on the descriptors in KRG_LOCKED and registers them with the
+ * Starts krg-locks, which takes over the locks on the plan's `locked_fds` and registers them with the
  * krg-homefs file server at the address KRG_LOCKS. Does nothing if KRG_LOCKS is not set. `arguments` is the
  * deputy's argv.
  */
-void start_lock_holder(char **arguments, uint32_t pid);
+void start_lock_holder(char **arguments, const DeputyPlan *plan);

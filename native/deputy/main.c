@@ -8,16 +8,11 @@
  *
  * argv is the original command line, so that ps still shows the program. The parameters are in the
  * environment:
- * - KRG_DEPUTY: the PID of the guest.
+ * - KRG_DEPUTY_PLAN: a DeputyPlan message of proto/native/control.proto; see lib/deputy-plan.h.
  * - KRG_ADDRESS: the abstract socket on which the deputy waits for the agent.
- * - KRG_CHANNELS: the descriptors to relay.
- * - KRG_COMM: the process name.
- * - KRG_KEPT: descriptors with file locks, which stay open.
- * - KRG_LOCKED, KRG_LOCKS: descriptors with POSIX locks, and krg-homefs's address; see deputy/locks.h.
- * - KRG_SEEN: signals that were pending at the dump; see signals_prepare().
+ * - KRG_LOCKS: krg-homefs's address; see deputy/locks.h.
  * - KRG_WOKEN: krg-inject has sent a SIGCONT that must not be relayed.
- * - KRG_OWN_GROUP: this deputy forwards the signals of its process group.
- * - KRG_OWN_TTY, KRG_OWN_IPC: the process tree had its own terminal or IPC namespace.
+ * The two addresses are secrets. They are not part of the plan, which appears in krg-inject's arguments.
  *
  * See docs/design/streams-and-signals.md.
  */
@@ -29,19 +24,17 @@
 #include "lib/append-mode.h"
 #include "lib/clock.h"
 #include "lib/control.h"
+#include "lib/deputy-plan.h"
 #include "lib/errors.h"
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
 #include "lib/root-socket.h"
-#include "lib/text-files.h"
 #include "streams/relay-loop.h"
 #include "streams/shared-pipes.h"
 
 #include <sched.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -279,12 +272,37 @@ static const struct relay_role ROLE = {
     .connected = handle_connection_change,
 };
 
+/* Adds a channel of the plan. Returns false if the channel is invalid or its ID is already in use. */
+static bool add_planned_channel(struct streams *streams, const PlannedChannel *planned) {
+    enum channel_kind kind;
+    int directions;
+    if (planned->id >= MAX_CHANNELS || planned->fd < 0 || !parse_kind(planned->kind, &kind) ||
+        !parse_directions(planned->direction, &directions))
+        return false;
+    struct channel *channel = add_channel(streams, planned->id, kind, directions, DIRECTION_IN);
+    if (channel == NULL) return false;
+    channel->io.fd = planned->fd;
+    channel->shares_description = true;
+    channel->shared = planned->is_shared;
+    return true;
+}
+
+/* Returns the lowest descriptor at or above `first` that holds a file lock, or -1 if there is none. */
+static int next_kept_descriptor(const DeputyPlan *plan, int first) {
+    int lowest = -1;
+    for (size_t i = 0; i < plan->n_kept_fds; i++) {
+        int fd = plan->kept_fds[i];
+        if (fd >= first && (lowest < 0 || fd < lowest)) lowest = fd;
+    }
+    return lowest;
+}
+
 /*
  * Returns the lowest descriptor at or above `first` that belongs to a channel or holds a lock, or -1 if there
  * is none.
  */
-static int next_needed_descriptor(const struct streams *streams, int first) {
-    int lowest = next_kept_descriptor(first);
+static int next_needed_descriptor(const struct streams *streams, const DeputyPlan *plan, int first) {
+    int lowest = next_kept_descriptor(plan, first);
     for (int i = 0; i < streams->count; i++) {
         int fd = streams->channels[i].io.fd;
         if (fd >= first && (lowest < 0 || fd < lowest)) lowest = fd;
@@ -296,9 +314,9 @@ static int next_needed_descriptor(const struct streams *streams, int first) {
  * Closes the program's other descriptors. The guest has them open on the remote node, and copies at home
  * would only keep pipes open.
  */
-static void close_unneeded_fds(const struct streams *streams) {
+static void close_unneeded_fds(const struct streams *streams, const DeputyPlan *plan) {
     for (int next = 0;;) {
-        int needed_fd = next_needed_descriptor(streams, next);
+        int needed_fd = next_needed_descriptor(streams, plan, next);
         if (needed_fd < 0) {
             close_from((unsigned)next);
             return;
@@ -313,12 +331,12 @@ static int channel_fdio_mode(const struct channel *channel) {
            ((channel->directions & DIRECTION_OUT) != 0 ? FDIO_WRITE : 0);
 }
 
-static void open_channels(struct streams *streams) {
+static void open_channels(struct streams *streams, const DeputyPlan *plan) {
     for (int i = 0; i < streams->count; i++) {
         struct channel *channel = &streams->channels[i];
         if (channel->kind != KIND_FILE) fdio_open(&channel->io, channel->io.fd, channel_fdio_mode(channel));
         channel->io.holds_lock =
-            channel->io.regular && next_kept_descriptor(channel->io.fd) == channel->io.fd;
+            channel->io.regular && next_kept_descriptor(plan, channel->io.fd) == channel->io.fd;
         channel->receiver.max_queued_bytes = MAX_QUEUED_OUTPUT_BYTES;
         channel->sender.demand_driven = channel->shared;
         channel->sender.keeps_history = is_shared_input(channel);
@@ -342,11 +360,9 @@ static int listen_with_retry(void) {
  * guest by comparing values, and could not see a user raise the limit to the value that the deputy already
  * has. agent/migration/trees/process-attributes.ts computes the same limit.
  */
-static void reserve_descriptors(void) {
+static void reserve_descriptors(const DeputyPlan *plan) {
     enum { DEPUTY_DESCRIPTORS = 509 }; /* a few for each channel, and no value that a user would pick */
-    const char *kept = getenv("KRG_KEPT");
-    rlim_t needed = DEPUTY_DESCRIPTORS;
-    for (const char *at = kept; at != NULL && *at != '\0'; at = strchr(at + 1, ',')) needed++;
+    const rlim_t needed = DEPUTY_DESCRIPTORS + plan->n_kept_fds;
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= needed) return;
     limit.rlim_cur = needed < limit.rlim_max ? needed : limit.rlim_max;
@@ -356,23 +372,26 @@ static void reserve_descriptors(void) {
 int main(int argc, char **argv) {
     static struct deputy deputy;
     struct streams *streams = &deputy.relay.streams;
-    uint32_t pid = read_deputy_pid();
-    const char *name = getenv("KRG_COMM");
+    DeputyPlan *plan;
     (void)argc;
     deputy.sentinel = (struct sentinel){.fd = -1, .arguments = argv};
-    if (pid == 0 || getenv("KRG_ADDRESS") == NULL || !read_deputy_channels(streams)) kill_self();
-    start_lock_holder(argv, pid);
-    close_unneeded_fds(streams);
-    signals_prepare(&deputy.signals, getenv("KRG_SEEN"));
-    deputy.signals.represents_group = getenv("KRG_OWN_GROUP") != NULL;
-    if (name != NULL) prctl(PR_SET_NAME, name);
+    if (!read_deputy_plan(environ, &plan) || plan == NULL || plan->pid == 0 || getenv("KRG_ADDRESS") == NULL)
+        kill_self();
+    for (size_t i = 0; i < plan->n_channels; i++)
+        if (!add_planned_channel(streams, plan->channels[i])) kill_self();
+    const uint32_t pid = plan->pid;
+    start_lock_holder(argv, plan);
+    close_unneeded_fds(streams, plan);
+    signals_prepare(&deputy.signals, plan);
+    if (plan->name != NULL) prctl(PR_SET_NAME, plan->name);
     /*
      * Leave the process tree's private IPC namespace. The kernel frees the namespace's shared memory when the
      * last process leaves, and the guest has its own copy.
      */
-    if (getenv("KRG_OWN_IPC") != NULL) unshare(CLONE_NEWIPC);
-    reserve_descriptors();
-    open_channels(streams);
+    if (plan->has_private_ipc) unshare(CLONE_NEWIPC);
+    reserve_descriptors(plan);
+    open_channels(streams, plan);
+    free_control(plan); /* the deputy has the program's memory limits, which may be tight */
     home_files_prepare(streams);
     home_tty_prepare(&deputy.tty, streams);
     streams->ready = true;
@@ -524,50 +543,4 @@ void home_files_finish(struct deputy *deputy) {
         lseek(channel->io.fd, 0, SEEK_END);
         if ((deputy->keep_append_mask >> channel->id & 1) == 0) set_append(channel->io.fd, false);
     }
-}
-
-/* Parsing of the deputy's environment variables. */
-
-uint32_t read_deputy_pid(void) {
-    const char *text = getenv("KRG_DEPUTY");
-    long pid;
-    return text != NULL && parse_number(text, 1, UINT32_MAX, &pid) ? (uint32_t)pid : 0;
-}
-
-static bool parse_channel(struct streams *streams, const char *text) {
-    unsigned id;
-    int fd, directions, used = 0;
-    char kind_name[8], direction_name[4];
-    enum channel_kind kind;
-    bool shared;
-    if (sscanf(text, "%u:%7[a-z]:%3[a-z]:%d%n", &id, kind_name, direction_name, &fd, &used) != 4 ||
-        !parse_shared(text + used, &shared))
-        return false;
-    if (id >= MAX_CHANNELS || fd < 0 || !parse_kind(kind_name, &kind) ||
-        !parse_directions(direction_name, &directions))
-        return false;
-    struct channel *channel = add_channel(streams, id, kind, directions, DIRECTION_IN);
-    if (channel == NULL) return false;
-    channel->io.fd = fd;
-    channel->shares_description = true;
-    channel->shared = shared;
-    return true;
-}
-
-bool read_deputy_channels(struct streams *streams) {
-    const char *text = getenv("KRG_CHANNELS");
-    char *copy = strdup(text == NULL ? "" : text), *rest = copy;
-    bool ok = copy != NULL;
-    while (ok && rest != NULL && *rest != '\0') ok = parse_channel(streams, strsep(&rest, ","));
-    free(copy);
-    return ok;
-}
-
-int next_kept_descriptor(int first) {
-    int lowest = -1, fd;
-    for (const char *at = getenv("KRG_KEPT"); at != NULL && *at != '\0'; at = strchr(at, ',')) {
-        if (*at == ',') at++;
-        if (sscanf(at, "%d", &fd) == 1 && fd >= first && (lowest < 0 || fd < lowest)) lowest = fd;
-    }
-    return lowest;
 }

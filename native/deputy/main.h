@@ -80,20 +80,3 @@ void home_files_handle_offset(struct streams *streams, const struct frame *frame
  * the guest's output, and clears O_APPEND unless remote writers remain.
  */
 void home_files_finish(struct deputy *deputy);
-
-/* Parsing of the deputy's environment variables. */
-
-/* Parses KRG_DEPUTY=<pid>. Returns 0 if the variable is missing or invalid. */
-uint32_t read_deputy_pid(void);
-
-/*
- * Parses KRG_CHANNELS=<id>:<kind>:<dir>:<fd>[:s][,...] and adds a channel (a relayed descriptor) for each
- * entry. Returns false if the value is malformed.
- */
-bool read_deputy_channels(struct streams *streams);
-
-/*
- * Returns the lowest descriptor in KRG_KEPT=<fd>[,...] that is at least `first`, or -1 if there is none.
- * These descriptors hold file locks and must stay open.
- */
-int next_kept_descriptor(int first);

@@ -63,13 +63,10 @@ static void discard_pending(int signal_number) {
     syscall(SYS_rt_sigtimedwait, &mask, NULL, &no_wait, KERNEL_MASK_BYTES);
 }
 
-static void discard_dumped_signals(const char *dumped) {
-    while (dumped != NULL && *dumped != '\0') {
-        char *end;
-        long signal_number = strtol(dumped, &end, 10);
-        if (end == dumped || signal_number < 1 || signal_number > 64) return;
-        discard_pending((int)signal_number);
-        dumped = *end == ',' ? end + 1 : end;
+static void discard_dumped_signals(const DeputyPlan *plan) {
+    for (size_t i = 0; i < plan->n_dumped_signals; i++) {
+        uint32_t signal_number = plan->dumped_signals[i];
+        if (signal_number >= 1 && signal_number <= 64) discard_pending((int)signal_number);
     }
 }
 
@@ -77,8 +74,9 @@ void signals_unblock_all(void) {
     change_mask(SIG_SETMASK, 0);
 }
 
-void signals_prepare(struct signal_queue *queue, const char *dumped) {
-    tree_owns_terminal = getenv("KRG_OWN_TTY") != NULL;
+void signals_prepare(struct signal_queue *queue, const DeputyPlan *plan) {
+    tree_owns_terminal = plan->has_private_terminal;
+    queue->represents_group = plan->represents_group;
     change_mask(SIG_SETMASK, ALL_SIGNALS);
     stop_timers();
     set_default_action(SIGCHLD, SA_NOCLDWAIT);
@@ -87,7 +85,7 @@ void signals_prepare(struct signal_queue *queue, const char *dumped) {
      * wait for.
      */
     while (waitpid(-1, NULL, WNOHANG) > 0) continue;
-    discard_dumped_signals(dumped);
+    discard_dumped_signals(plan);
     /* krg-inject, which starts the deputy, sets KRG_WOKEN if it sends SIGCONT to wake a stopped process. */
     if (getenv("KRG_WOKEN") != NULL) discard_pending(SIGCONT);
     queue->next_seq = 1;

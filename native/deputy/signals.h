@@ -5,6 +5,7 @@
  * connection between the deputy and the shim, through the agents.
  */
 #pragma once
+#include "lib/control.h"
 #include "streams/relay-loop.h"
 
 #include <signal.h>
@@ -53,11 +54,10 @@ struct signal_queue {
  * Blocks all signals, opens the signalfd, lets the kernel reap children, and stops the interval timers that
  * survive execve.
  *
- * `dumped` lists the signals that were pending when CRIU dumped the process ("10,34,...", or NULL). One
- * pending instance is discarded for each entry, because the guest receives those signals from the CRIU
- * images.
+ * Discards one pending instance for each entry of the plan's `dumped_signals`, because the guest receives
+ * those signals from the CRIU images.
  */
-void signals_prepare(struct signal_queue *queue, const char *dumped);
+void signals_prepare(struct signal_queue *queue, const DeputyPlan *plan);
 
 /*
  * Returns whether another signal fits, if necessary by evicting a delivered signal. While the queue is full,

@@ -5,13 +5,12 @@
  */
 #include "inject/inject.h"
 
+#include "lib/deputy-plan.h"
 #include "lib/errors.h"
-#include "lib/pairs.h"
 #include "lib/proc.h"
 #include "lib/text-files.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -21,26 +20,30 @@
  */
 static const char HOLDER_NAME[] = "krg-holder";
 
+static void add_if_cloexec(struct payload *payload, int *count, pid_t pid, int fd) {
+    if (*count < MAX_DESCRIPTORS && (descriptor_flags(pid, fd) & O_CLOEXEC) != 0)
+        payload->descriptors[(*count)++] = fd;
+}
+
 /*
- * Collects the close-on-exec descriptors that the deputy needs. The deputy's environment lists them in
- * KRG_CHANNELS=<id>:<kind>:<dir>:<fd>,..., KRG_KEPT=<fd>,... and KRG_LOCKED=<fd>,....
+ * Collects the close-on-exec descriptors that the deputy needs, according to the plan in the deputy's
+ * environment. Returns false after calling fail() if the plan is malformed.
  */
-static void find_descriptors(struct payload *payload, const struct inject_options *options) {
-    int count = 0, fd;
-    for (char *const *variable = options->environment; *variable != NULL; variable++) {
-        const char *channels = value_of(*variable, "KRG_CHANNELS"),
-                   *kept_fds = value_of(*variable, "KRG_KEPT");
-        if (kept_fds == NULL) kept_fds = value_of(*variable, "KRG_LOCKED");
-        for (const char *at = channels != NULL ? channels : kept_fds; at != NULL && *at != '\0';
-             at = strchr(at, ',')) {
-            if (*at == ',') at++;
-            bool found = channels != NULL ? sscanf(at, "%*[^:]:%*[^:]:%*[^:]:%d", &fd) == 1
-                                          : sscanf(at, "%d", &fd) == 1;
-            if (found && count < MAX_DESCRIPTORS && (descriptor_flags(options->pid, fd) & O_CLOEXEC) != 0)
-                payload->descriptors[count++] = fd;
-        }
+static bool find_descriptors(struct payload *payload, const struct inject_options *options) {
+    DeputyPlan *plan;
+    int count = 0;
+    bool ok = read_deputy_plan(options->environment, &plan);
+    if (plan != NULL) {
+        for (size_t i = 0; i < plan->n_channels; i++)
+            add_if_cloexec(payload, &count, options->pid, plan->channels[i]->fd);
+        for (size_t i = 0; i < plan->n_kept_fds; i++)
+            add_if_cloexec(payload, &count, options->pid, plan->kept_fds[i]);
+        for (size_t i = 0; i < plan->n_locked_fds; i++)
+            add_if_cloexec(payload, &count, options->pid, plan->locked_fds[i]);
     }
     payload->descriptors[count] = -1;
+    free_control(plan);
+    return ok;
 }
 
 /*
@@ -101,8 +104,8 @@ static bool install_data(struct payload *payload, const struct inject_options *o
 }
 
 bool install_payload(struct payload *payload, const struct inject_options *options, int memory) {
-    find_descriptors(payload, options);
-    if (!patch_code(memory, options->pid, stub_start, (size_t)(stub_end - stub_start), &payload->code))
+    if (!find_descriptors(payload, options) ||
+        !patch_code(memory, options->pid, stub_start, (size_t)(stub_end - stub_start), &payload->code))
         return false;
     payload->call.code = payload->code.address;
     return install_data(payload, options, memory);

@@ -8,6 +8,7 @@
 
 #include "lib/agent-absence.h"
 #include "lib/agent-socket.h"
+#include "lib/deputy-plan.h"
 #include "lib/errors.h"
 
 #include <errno.h>
@@ -58,24 +59,13 @@ bool call_agent(int agent, enum frame_type type, const void *message, struct fra
 /* Longer than the agent's own timeouts for a launch. */
 static const int LAUNCH_TIMEOUT_S = 120;
 
-static char *format_variable(const char *name, const char *value) {
-    char *text = NULL;
-    if (asprintf(&text, "%s=%s", name, value) < 0)
-        die(EXIT_REFUSED, "cannot execute the deputy: out of memory");
-    return text;
-}
-
 void become_deputy(const DeputyConfig *deputy_config, char *const *command, const char *name) {
-    char number[16];
     const char *slash = strrchr(name, '/');
-    snprintf(number, sizeof number, "%d", getpid());
-    char *environment[] = {format_variable("KRG_DEPUTY", number),
-                           format_variable("KRG_ADDRESS", deputy_config->address),
-                           format_variable("KRG_CHANNELS", deputy_config->channels),
-                           format_variable("KRG_KEPT", deputy_config->kept_fds),
-                           format_variable("KRG_OWN_GROUP", "1"),
-                           format_variable("KRG_COMM", slash == NULL ? name : slash + 1),
-                           NULL};
+    DeputyPlan plan = *deputy_config->plan;
+    plan.name = control_string(slash == NULL ? name : slash + 1);
+    char *environment[] = {format_deputy_plan(&plan), NULL, NULL};
+    if (environment[0] == NULL || asprintf(&environment[1], "KRG_ADDRESS=%s", deputy_config->address) < 0)
+        die(EXIT_REFUSED, "cannot execute the deputy: out of memory");
     execve(deputy_config->deputy, command, environment);
     die(EXIT_REFUSED, "cannot execute the deputy %s: %m", deputy_config->deputy);
 }

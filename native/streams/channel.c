@@ -43,11 +43,6 @@ bool parse_directions(const char *text, int *directions) {
     return true;
 }
 
-bool parse_shared(const char *text, bool *shared) {
-    *shared = strcmp(text, ":s") == 0;
-    return *shared || *text == '\0';
-}
-
 void add_eof_mark(struct eof_marks *marks, uint64_t offset) {
     if (marks->count < MAX_EOF_MARKS) marks->offsets[marks->count++] = offset;
 }

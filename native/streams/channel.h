@@ -121,12 +121,6 @@ bool parse_kind(const char *text, enum channel_kind *kind);
 /* Parses "in", "out" or "io". Returns false for any other text. */
 bool parse_directions(const char *text, int *directions);
 
-/*
- * Parses the suffix of a channel specification: empty, or ":s" for a shared channel. Returns false for any
- * other text.
- */
-bool parse_shared(const char *text, bool *shared);
-
 static inline uint64_t sender_end(const struct sender *sender) {
     return sender->base + sender->ring.length;
 }

@@ -2,6 +2,7 @@
 import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
 import { FRAME } from '../../agent/platform/wire/frames';
+import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import type { NativeLink } from '../../agent/platform/native/native-link';
 import type { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { GUEST_PID, NATIVE_DIRECTORY, REPLY_TIMEOUT_MS } from './lone-shim';
@@ -34,11 +35,11 @@ export class LoneDeputy {
     stdio: StdioOptions,
   ): Promise<LoneDeputy> {
     const id = String(++LoneDeputy.started);
+    const channels = [{ id: 0, kind: 'pipe', direction, fd: direction === 'in' ? 0 : 1 }];
     const env = {
       ...process.env,
-      KRG_DEPUTY: String(GUEST_PID),
+      KRG_DEPUTY_PLAN: encodeDeputyPlan({ pid: GUEST_PID, channels }),
       KRG_ADDRESS: sockets.address('deputy', id),
-      KRG_CHANNELS: `0:pipe:${direction}:${direction === 'in' ? 0 : 1}`,
     };
     const child = spawn(`${NATIVE_DIRECTORY}/krg-deputy`, [], { env, stdio });
     const exited = once(child, 'exit').then(([code]: unknown[]) => code);

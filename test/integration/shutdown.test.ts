@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import { scratchDirectory } from '../helpers/migration';
 
 const scratch = scratchDirectory();
@@ -20,7 +21,8 @@ function deputyExitCode(name: string): number {
   const initPath = join(scratch.path, name);
   const deputy = join(__dirname, '../../native/build/krg-deputy');
   copyFileSync('/bin/bash', initPath);
-  const script = `KRG_DEPUTY=65601 KRG_CHANNELS= KRG_ADDRESS=krg-test-${process.pid} ${deputy} & deputy=$!
+  const plan = encodeDeputyPlan({ pid: 65601 });
+  const script = `KRG_DEPUTY_PLAN=${plan} KRG_ADDRESS=krg-test-${process.pid} ${deputy} & deputy=$!
     until grep -q '^SigBlk:.*fffffff' /proc/$deputy/status; do :; done
     kill $deputy
     while grep -q '^ShdPnd:.*4000$' /proc/$deputy/status || grep -q '^State:.[RD]' /proc/$deputy/status; do :; done

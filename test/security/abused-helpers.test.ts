@@ -3,16 +3,17 @@
 import { execFileSync } from 'node:child_process';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import { scratchDirectory } from '../helpers/scratch';
 
 const NAMESPACES = ['--mount', '--pid', '--net', '--fork', '--kill-child', '--mount-proc'];
 const FIXTURE = join(__dirname, '../fixtures/abuse-helpers.py');
 
-function attack(name: string): unknown {
+function attack(name: string, ...parameters: string[]): unknown {
   const scratch = scratchDirectory();
   try {
-    const args = [...NAMESPACES, 'python3', FIXTURE, NATIVE_DIRECTORY, name];
+    const args = [...NAMESPACES, 'python3', FIXTURE, NATIVE_DIRECTORY, name, ...parameters];
     const options = { cwd: scratch.path, stdio: 'pipe', timeout: 100_000, killSignal: 'SIGKILL' } as const;
     return JSON.parse(execFileSync('unshare', args, options).toString());
   } finally {
@@ -49,5 +50,6 @@ test('krg-restart does not make a write-only terminal readable through /dev/tty'
 });
 
 test('krg-locks runs only lock commands for the file server', () => {
-  expect(attack('locks')).toEqual([0, 0, constants.errno.EINVAL, constants.errno.EINVAL]);
+  const plan = encodeDeputyPlan({ pid: 5, lockedFds: [100] });
+  expect(attack('locks', plan)).toEqual([0, 0, constants.errno.EINVAL, constants.errno.EINVAL]);
 });

@@ -4,6 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import { ATTACKER } from '../helpers/attacker';
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
@@ -96,8 +97,18 @@ test(
   'the deputy, the shim and krg-pages survive random frames',
   async () => {
     const count = CALLS / 6;
+    const plan = encodeDeputyPlan({
+      pid: 1, // a value that the random frames often contain
+      name: 'deputy',
+      channels: [
+        { id: 0, kind: 'pipe', direction: 'in', fd: 100 },
+        { id: 1, kind: 'pipe', direction: 'out', fd: 101 },
+        { id: 2, kind: 'sock', direction: 'io', fd: 102 },
+        { id: 3, kind: 'sock', direction: 'io', fd: 103, isShared: true },
+      ],
+    });
     const report = JSON.parse(
-      await lab.output('n1', ['python3', FRAME_FUZZER, NATIVE, String(count), String(SEED)], {
+      await lab.output('n1', ['python3', FRAME_FUZZER, NATIVE, String(count), String(SEED), plan], {
         timeoutMs: TIMEOUT_MS,
       }),
     ) as { frames: number; bad: readonly unknown[] };

@@ -244,8 +244,11 @@ describe('a process that executes a setuid program instead of the deputy', () =>
     const [spy, notes] = [join(directory, 'spy'), join(directory, 'notes')];
     writeFileSync(spy, `#!/bin/sh\necho "$@" >${notes}\nexec ${native}/krg-inject "$@"\n`, { mode: 0o755 });
     await injectAsAgent(native, spy);
-    expect(readFileSync(notes, 'utf8')).toContain('KRG_DEPUTY=');
+    expect(readFileSync(notes, 'utf8')).toContain('KRG_DEPUTY_PLAN=');
     expect(readFileSync(notes, 'utf8')).not.toContain(`=krg-test-${ref.outerPid}`);
+    expect(readFileSync(notes, 'utf8')).not.toContain(
+      Buffer.from(`krg-test-${ref.outerPid}`).toString('hex'),
+    );
   });
 
   test('is killed by a second injection, although the program has dropped its privileges', async () => {

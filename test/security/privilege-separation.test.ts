@@ -18,6 +18,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
 import { decodeControl, encodeControl } from '../../agent/platform/wire/control';
+import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import { restartArguments } from '../../agent/platform/native/restart-arguments';
 import { FRAME } from '../../agent/platform/wire/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
@@ -97,6 +98,7 @@ test.each([
     NATIVE_DIRECTORY,
     JSON.stringify(FRAME),
     unread,
+    encodeDeputyPlan({ pid: 1, channels: [{ id: 0, kind: 'pipe', direction: 'in', fd: 0, isShared: true }] }),
   ];
   expect(execFileSync('python3', args, { encoding: 'utf8', timeout: 30_000 })).toBe(expected);
 });

@@ -24,6 +24,7 @@ import { isDeputy, readStat, type ProcMap } from '../../agent/platform/linux/pro
 import { isUnchanged, type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import type { ProcessFd } from '../../agent/platform/native/channel';
+import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { PreExecMigrations } from '../../agent/scheduling/remote-exec/pre-exec-migrations';
 import { RemoteExec } from '../../agent/scheduling/remote-exec/remote-exec';
@@ -60,7 +61,8 @@ function inject(start: number, owner: string): string {
   return spawnSync(join(native, 'krg-inject'), [
     ...['--pid', String(pid), '--start', String(start), '--owner', owner],
     ...['--procs', procs, '--exec', join(native, 'krg-deputy')],
-    ...['--env', `KRG_DEPUTY=${pid}`, '--env', `KRG_ADDRESS=krg-test-${pid}`, '--', 'victim'],
+    ...['--env', `KRG_DEPUTY_PLAN=${encodeDeputyPlan({ pid })}`],
+    ...['--env', `KRG_ADDRESS=krg-test-${pid}`, '--', 'victim'],
   ]).stderr.toString();
 }
 

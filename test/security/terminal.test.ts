@@ -4,10 +4,18 @@ import { execFileSync } from 'node:child_process';
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
+import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import { encodeFrame, FRAME, ReceivedFrame } from '../../agent/platform/wire/frames';
 import { NATIVE_DIRECTORY } from '../helpers/lone-shim';
 
 const FIXTURE = join(__dirname, '../fixtures/hostile-terminal.py');
+const PLAN = encodeDeputyPlan({
+  pid: 1,
+  channels: [
+    { id: 0, kind: 'tty', direction: 'io', fd: 0, isShared: true },
+    { id: 1, kind: 'pipe', direction: 'out', fd: 1 },
+  ],
+});
 
 test.each([
   [
@@ -26,7 +34,7 @@ test.each([
   ['can end the raw mode that the program had set at home', 'editor', { normal: true }],
   ["cannot fill the deputy's memory with output that must wait", 'flood', { bounded: true }],
 ])('an untrusted node %s', (_title, scenario, expected) => {
-  const args = [FIXTURE, NATIVE_DIRECTORY, JSON.stringify(FRAME), scenario];
+  const args = [FIXTURE, NATIVE_DIRECTORY, JSON.stringify(FRAME), scenario, PLAN];
   expect(JSON.parse(execFileSync('python3', args, { encoding: 'utf8', timeout: 60_000 }))).toEqual(expected);
 });
 

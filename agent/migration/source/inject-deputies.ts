@@ -6,6 +6,7 @@ import type { AgentContext } from '../../context';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { execFile } from '../../platform/linux/child-process';
 import type { ChannelPlan } from '../../platform/native/channel';
+import { deputyChannels, encodeDeputyPlan } from '../../platform/native/deputy-plan';
 import { deputyId } from '../../platform/native/native-sockets';
 import {
   isStillOriginal,
@@ -30,17 +31,6 @@ type InjectorContext = Pick<
   AgentContext,
   'guests' | 'cgroups' | 'nativeDirectory' | 'nativeSockets' | 'failpoints' | 'homeLocks'
 >;
-
-/** Formats KRG_CHANNELS for one process: the relayed channels whose descriptors its deputy keeps. */
-export function formatChannelsVariable(channels: readonly ChannelPlan[], pid: number): string {
-  return channels
-    .filter((channel) => channel.pid === pid)
-    .map(
-      (channel) =>
-        `${channel.id}:${channel.kind}:${channel.direction}:${channel.fd}${channel.shared ? ':s' : ''}`,
-    )
-    .join(',');
-}
 
 /**
  * The cgroup.procs files of the cgroup in which a deputy starts, and of the deputy's final cgroup if that
@@ -75,16 +65,22 @@ export function injectArguments(
   channels: readonly ChannelPlan[],
   holderProcs?: string,
 ): string[] {
-  const { ownLocked = [], owner } = process;
+  const { ownLocked = [], owner, privateResources } = process;
+  const plan = encodeDeputyPlan({
+    pid: process.pid,
+    name: process.comm,
+    channels: deputyChannels(channels, process.pid),
+    keptFds: process.keptFds,
+    lockedFds: ownLocked,
+    dumpedSignals: process.dumpedSignals,
+    hasPrivateTerminal: privateResources.includes('TTY'),
+    hasPrivateIpc: privateResources.includes('IPC'),
+    representsGroup: privateResources.includes('GROUP'),
+  });
   const environment = [
-    `KRG_DEPUTY=${process.pid}`,
+    `KRG_DEPUTY_PLAN=${plan}`,
     'KRG_ADDRESS',
-    `KRG_CHANNELS=${formatChannelsVariable(channels, process.pid)}`,
-    `KRG_COMM=${process.comm}`,
-    `KRG_SEEN=${process.dumpedSignals.join(',')}`,
-    `KRG_KEPT=${process.keptFds.join(',')}`,
-    ...(ownLocked.length > 0 ? [`KRG_LOCKED=${ownLocked.join(',')}`, 'KRG_LOCKS'] : []),
-    ...process.privateResources.map((name) => `KRG_OWN_${name}=1`),
+    ...(ownLocked.length > 0 ? ['KRG_LOCKS'] : []),
   ];
   return [
     '--pid',

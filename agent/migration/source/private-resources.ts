@@ -6,7 +6,7 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import { onePerProcessGroup, readProcLink } from '../../platform/linux/proc/proc';
 import { terminalIndex } from '../../platform/linux/terminal';
 
-/** Passed to the deputy as the environment variables KRG_OWN_TTY, KRG_OWN_IPC and KRG_OWN_GROUP. */
+/** Each value sets one flag in the deputy's DeputyPlan message. */
 export type PrivateResource = 'TTY' | 'IPC' | 'GROUP';
 
 /**

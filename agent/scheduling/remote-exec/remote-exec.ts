@@ -9,7 +9,6 @@ import { nextMigrationId, planMigration, type MigrationPlan } from '../../migrat
 import type { AgentContext } from '../../context';
 import { capabilityName, describeLaunch, type LaunchDescription, type LaunchFacts } from './describe-program';
 import { withDescriptors, type ProgramSpec } from './program';
-import { formatChannelsVariable } from '../../migration/source/inject-deputies';
 import { assertStillOptedIn, awaitCurrentFiles, prepareTarget } from '../../migration/home/prepare-target';
 import { drawFirstGeneration } from '../../migration/home/first-generation';
 import { TwoPhaseCommit, type Participant } from '../../migration/home/two-phase-commit';
@@ -21,6 +20,7 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { isKrgrun, readStat } from '../../platform/linux/proc/proc';
 import type { HomeRecord, NodeLocalResources } from '../../platform/daemon/record-store';
 import { failure, refusal, RefusalError } from '../../../proto/errors';
+import { deputyChannels } from '../../platform/native/deputy-plan';
 import { encodeControl } from '../../platform/wire/control';
 import { encodeFrame, FRAME } from '../../platform/wire/frames';
 import type { RunClient } from './run-client';
@@ -279,8 +279,12 @@ class Launch {
         record,
         deputy: join(nativeDirectory, 'krg-deputy'),
         address,
-        channels: formatChannelsVariable(channels, process.pid),
-        keptFds: keptFds.join(','),
+        plan: {
+          pid: process.pid,
+          channels: deputyChannels(channels, process.pid),
+          keptFds,
+          representsGroup: true,
+        },
       }),
     );
   }

@@ -3,6 +3,7 @@
 // holder's memory must match byte for byte, and the holder must be invisible to the program's parent.
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
+import { encodeDeputyPlan } from '../../../agent/platform/native/deputy-plan';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, scratchDirectory } from '../../helpers/migration';
 
@@ -24,8 +25,9 @@ afterAll(async () => {
 });
 
 async function inject(scenario: string): Promise<unknown> {
+  const plan = encodeDeputyPlan({ pid: 1, channels: [{ id: 0, kind: 'pipe', direction: 'in', fd: 0 }] });
   return JSON.parse(
-    await lab.output('n1', ['/usr/bin/python3', DRIVER, INJECT, fixture, scenario]),
+    await lab.output('n1', ['/usr/bin/python3', DRIVER, INJECT, fixture, scenario, plan]),
   ) as unknown;
 }
 

@@ -46,11 +46,11 @@ static void play_event(uint8_t type, struct reader payload) {
     if (type == EVENT_SIGNAL) write(signal_end, &info, sizeof info);
 }
 
-/* Adds a channel as KRG_CHANNELS would. `format` has a placeholder for the descriptor. */
-static void add_home_channel(struct streams *streams, const char *format, int fd, int program_end) {
-    char text[32];
-    snprintf(text, sizeof text, format, fd);
-    REQUIRE(parse_channel(streams, text));
+static void add_home_channel(struct streams *streams, char *kind, char *direction, bool is_shared, int fd,
+                             int program_end) {
+    REQUIRE(
+        add_planned_channel(streams, CONTROL(planned_channel, .id = (uint32_t)streams->count, .kind = kind,
+                                             .direction = direction, .fd = fd, .is_shared = is_shared)));
     add_program_end(program_end);
 }
 
@@ -60,12 +60,12 @@ static void add_channels(struct streams *streams) {
     REQUIRE(pipe2(in, O_NONBLOCK) == 0 && pipe2(out, O_NONBLOCK) == 0 && unlockpt(master) == 0);
     REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair) == 0);
     int slave = ioctl(master, TIOCGPTPEER, O_RDWR | O_NOCTTY | O_NONBLOCK);
-    add_home_channel(streams, "0:pipe:in:%d:s", in[0], in[1]);
-    add_home_channel(streams, "1:pipe:out:%d:s", out[1], out[0]);
-    add_home_channel(streams, "2:sock:io:%d", pair[0], pair[1]);
-    add_home_channel(streams, "3:tty:io:%d", slave, master);
-    add_home_channel(streams, "4:file:out:%d", file, dup(file));
-    add_home_channel(streams, "5:file:out:%d:s", dup(file), dup(file));
+    add_home_channel(streams, "pipe", "in", true, in[0], in[1]);
+    add_home_channel(streams, "pipe", "out", true, out[1], out[0]);
+    add_home_channel(streams, "sock", "io", false, pair[0], pair[1]);
+    add_home_channel(streams, "tty", "io", false, slave, master);
+    add_home_channel(streams, "file", "out", false, file, dup(file));
+    add_home_channel(streams, "file", "out", true, dup(file), dup(file));
 }
 
 static void play(struct reader input) {
@@ -78,7 +78,7 @@ static void play(struct reader input) {
     deputy.signals.next_seq = 1;
     deputy.sentinel.fd = -1;
     add_channels(streams);
-    open_channels(streams);
+    open_channels(streams, CONTROL(deputy_plan, .pid = GUEST_PID));
     home_files_prepare(streams);
     home_tty_prepare(&deputy.tty, streams);
     streams->ready = true;

@@ -7,12 +7,9 @@ import { join } from 'node:path';
 import type { Cgroups } from '../../../../../agent/platform/linux/cgroups';
 import { readStat } from '../../../../../agent/platform/linux/proc/proc';
 import { FrozenTrees } from '../../../../../agent/migration/source/frozen-trees';
-import {
-  formatChannelsVariable,
-  injectArguments,
-  injectDeputies,
-} from '../../../../../agent/migration/source/inject-deputies';
+import { injectArguments, injectDeputies } from '../../../../../agent/migration/source/inject-deputies';
 import { NativeSockets } from '../../../../../agent/platform/native/native-sockets';
+import { deputyChannels, encodeDeputyPlan } from '../../../../../agent/platform/native/deputy-plan';
 import type { AgentContext } from '../../../../../agent/context';
 import type { ChannelPlan } from '../../../../../agent/platform/native/channel';
 
@@ -29,7 +26,10 @@ test('gives each deputy the channels of its own descriptors, and the name and ar
     shared: id === 2,
   });
   const channels = [channel(0, 65602), channel(1, 65603), channel(2, 65603)];
-  expect(formatChannelsVariable(channels, 65603)).toBe('1:pipe:out:2,2:pipe:out:3:s');
+  expect(deputyChannels(channels, 65603)).toEqual([
+    { id: 1, kind: 'pipe', direction: 'out', fd: 2, isShared: false },
+    { id: 2, kind: 'pipe', direction: 'out', fd: 3, isShared: true },
+  ]);
   const member = {
     pid: 65602,
     outerPid: 65602,
@@ -42,6 +42,16 @@ test('gives each deputy the channels of its own descriptors, and the name and ar
     keptFds: [3, 9],
     privateResources: ['IPC' as const],
   };
+  const plan = encodeDeputyPlan({
+    pid: 65602,
+    name: 'a (b) c',
+    channels: [{ id: 0, kind: 'pipe', direction: 'out', fd: 1, isShared: false }],
+    keptFds: [3, 9],
+    dumpedSignals: [2, 15],
+    hasPrivateTerminal: false,
+    hasPrivateIpc: true,
+    representsGroup: false,
+  });
   const deputy = '/n/krg-deputy';
   expect(
     injectArguments(member, { procs: '/c/cgroup.procs', finalProcs: '/d/cgroup.procs' }, deputy, channels),
@@ -60,19 +70,9 @@ test('gives each deputy the channels of its own descriptors, and the name and ar
     '--exec',
     '/n/krg-deputy',
     '--env',
-    'KRG_DEPUTY=65602',
+    `KRG_DEPUTY_PLAN=${plan}`,
     '--env',
     'KRG_ADDRESS',
-    '--env',
-    'KRG_CHANNELS=0:pipe:out:1',
-    '--env',
-    'KRG_COMM=a (b) c',
-    '--env',
-    'KRG_SEEN=2,15',
-    '--env',
-    'KRG_KEPT=3,9',
-    '--env',
-    'KRG_OWN_IPC=1',
     '--',
     'awk',
     '1',
