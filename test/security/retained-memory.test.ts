@@ -37,6 +37,7 @@ import { RequestBudget } from '../../agent/cluster/rpc/request-budget';
 import { RpcServer } from '../../agent/cluster/rpc/rpc-server';
 import { HomeLocks } from '../../agent/migration/sandbox/home-locks';
 import { HomeTask } from '../../agent/migration/tasks/home-task';
+import { HostedTask } from '../../agent/migration/tasks/hosted-task';
 import { TaskHost } from '../../agent/migration/tasks/task-host';
 import { TaskMemoryQuota } from '../../agent/migration/tasks/task-memory';
 import {
@@ -590,6 +591,14 @@ describe('the quota of tasks', () => {
     const before = quota.freeBytesFor(7);
     times(2000, () => endpoint.receive({ kind: 'resume' }));
     expect(before - quota.freeBytesFor(7)).toBeGreaterThan(1 << 20);
+  });
+
+  test('limits the chunks that arrive before a message has named the user', () => {
+    const { chunks } = new HostedTask({} as never, () => true, {} as never);
+    const push = (): void => chunks.push({ more: true, data: Buffer.alloc(1 << 19) } as never);
+    times(2, push);
+    expect(push).toThrow('agent memory');
+    expect(chunks.bufferedBytes).toBe(0);
   });
 });
 

@@ -87,9 +87,12 @@ export class HostedTask {
   /** The beginning of the runner's stderr, which explains a runner that exits before the task starts. */
   private startupError = '';
   /** Reassembles the chunked messages from a home node other than this node. */
-  readonly chunks = new ChunkReader(
+  readonly chunks: ChunkReader = new ChunkReader(
     (message) => this.receive(message),
-    () => (this.start === undefined ? MAX_FIRST_MESSAGE_BYTES : this.environment.freeBytesFor(this.uid)),
+    () =>
+      this.start === undefined
+        ? MAX_FIRST_MESSAGE_BYTES - this.chunks.bufferedBytes
+        : this.environment.freeBytesFor(this.uid),
   );
   private readonly pauseReasons = new Set<PauseReason>();
   private finalMessage: TaskMessage | undefined;
