@@ -285,6 +285,16 @@ describe('a remembered machine', () => {
     await runAction('deny');
   });
 
+  test('keeps its ID and key if an impostor asks during a bulk approval', async () => {
+    const impostor = await claimIdentity('forged');
+    const request = { action: 'approve', approvalCode: '', machineCount: 2, seconds: 60, remember: true };
+    expect(await joinRequests.handle(request)).toMatchObject({ ok: true, value: { autoApprovalsLeft: 2 } });
+    await joinRequests.approvePending();
+    expect(await isWaiting(impostor)).toBe(true);
+    expect((await claimIdentity()).first.sealedKey).toBe('sealed again');
+    await runAction('deny');
+  });
+
   test('waits until its previous node is down, and needs approval again once root forgets or denies it', async () => {
     const rejoinEarly = async (): Promise<JoinAttempt> => {
       alive.add(id);

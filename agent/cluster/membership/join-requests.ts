@@ -299,7 +299,7 @@ export class JoinRequests {
           description: 'by TPM attestation',
           remember: true,
         }));
-      if (approvalWindow.left === 0 || performance.now() > approvalWindow.untilMs) return;
+      if (!isOpen(approvalWindow) || this.claimsRememberedId(machine)) return;
       const description = `by --all (${approvalWindow.machines - approvalWindow.left + 1} of ${approvalWindow.machines})`;
       const approved = await this.tryApprove(number, {
         description,
@@ -307,6 +307,12 @@ export class JoinRequests {
       });
       if (approved.ok || approved.error.kind === 'unreachable') approvalWindow.left -= 1;
     });
+  }
+
+  // Only a proof or a manual approval gives away such an ID, because the new holder could replace the key.
+  private claimsRememberedId(machine: Waiting | undefined): boolean {
+    const id = machine && this.nodeOf(machine);
+    return id !== undefined && this.remembered.ids.includes(id);
   }
 
   private tryApprove(number: string, approval: Approval): Promise<Result<PendingJoinsReply>> {
@@ -332,7 +338,7 @@ export class JoinRequests {
   }
 
   private status(): PendingJoinsReply {
-    const isOpen = this.approvalWindow.left > 0 && performance.now() <= this.approvalWindow.untilMs;
+    const isWindowOpen = isOpen(this.approvalWindow);
     const { members } = this.agent.peers;
     return {
       allowed: this.allowed,
@@ -340,8 +346,8 @@ export class JoinRequests {
         ...describe(number, machine),
         id: this.nodeOf(machine) ?? 0,
       })),
-      autoApprovalsLeft: isOpen ? this.approvalWindow.left : 0,
-      untilMs: isOpen ? Math.round(Date.now() + this.approvalWindow.untilMs - performance.now()) : 0,
+      autoApprovalsLeft: isWindowOpen ? this.approvalWindow.left : 0,
+      untilMs: isWindowOpen ? Math.round(Date.now() + this.approvalWindow.untilMs - performance.now()) : 0,
       remembered: members
         .filter((node) => this.remembered.ids.includes(node.id))
         .filter((node) => this.machineRecords.some((record) => isSameHolder(record, node)))
@@ -354,6 +360,10 @@ const REQUESTS_DISABLED = refuse('join-requests-disabled');
 const QUEUE_FULL = refuse('join-queue-full');
 const TOO_MANY_FROM_ADDRESS = refuse('too-many-join-requests');
 const DENIED = refuse('join-request-denied');
+
+function isOpen({ left, untilMs }: { readonly left: number; readonly untilMs: number }): boolean {
+  return left > 0 && performance.now() <= untilMs;
+}
 
 function unknownCodeRefusal(number: string): Refused {
   return refuse('unknown-approval-code', { code: JSON.stringify(number.slice(0, 20)) });
