@@ -198,6 +198,22 @@ test.each([
   await expectRefusedOnN2(name, `${kind} ${id} is a subordinate ID`);
 });
 
+test('applies access.users to the owner of a subordinate UID, without a lookup of that UID', async () => {
+  await asRoot('n1', 'echo bob:7000000:65536 >>/etc/subuid');
+  const listNodes = (): Promise<CommandResult> =>
+    lab.exec('n1', ['setpriv', '--reuid=7000007', '--regid=7000007', '--clear-groups', 'krgadm', 'nodes'], {
+      cwd: '/',
+    });
+  try {
+    await setUsers('n1', ['anna']);
+    expect(await listNodes()).toMatchObject(refusedWith('bob'));
+    await setUsers('n1', ['bob']);
+    expect(await listNodes()).toMatchObject({ code: 0 });
+  } finally {
+    await setUsers('n1', ['*']);
+  }
+});
+
 test("does not let a visitor's task pass for a user without an account", async () => {
   const UID = 2111;
   const asUnnamed = ['setpriv', `--reuid=${UID}`, `--regid=${UID}`, '--clear-groups'];

@@ -16,6 +16,7 @@ import { whenDisconnected, Subscribers, streamSender, type WatchStream } from '.
 import { UpdateMerger } from './merger';
 import type { ClusterUpdate } from './versioned-store';
 import type { NodeWatch } from './node-watch';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 
 const POLL_INTERVAL_MS = 1000;
 const COALESCE_MS = 100; // updates within this time are sent as one
@@ -64,7 +65,7 @@ export class ClusterWatch {
    * too many streams.
    */
   serve(stream: WatchStream, viewer: Viewer): void {
-    const uid = viewer.uid ?? 0;
+    const uid = chargedUidOf(viewer.uid ?? 0);
     const count = this.watcherCounts.get(uid) ?? 0;
     if (uid !== 0 && count >= MAX_WATCHERS_PER_USER)
       return refuseStream(stream, {

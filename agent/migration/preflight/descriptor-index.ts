@@ -23,6 +23,7 @@ import { SharedResources } from './shared-resources';
 import { descriptorKey, isSocket } from './plan-descriptors';
 import { liveThreadOf } from './process-limits';
 import { describeUnnamedObject } from './unnamed-objects';
+import { UserSet } from '../../platform/linux/subordinate-ids';
 
 // Matches the /proc/PID/fd links that identify a shareable object: pipes, sockets, and paths outside /proc and
 // /dev (but including /dev/shm). The index also tracks terminals, and the links in unnamed-objects.ts.
@@ -71,7 +72,7 @@ interface Scan {
 export class DescriptorIndex {
   private scan: Promise<Scan> | undefined;
   private verifiedHolders: Promise<Holders> | undefined;
-  private readonly omittedUsers = new Set<number>();
+  private readonly omittedUsers = new UserSet();
   private readonly gaps: ScanGaps = new Map();
   private openFileClasses: Promise<ReadonlyMap<string, string>> | undefined;
   /**
@@ -345,12 +346,12 @@ function cacheFirstLinks(process: NodeProcess, tid: number): boolean {
   return isCached;
 }
 
-// Adds to `omittedUsers` the UIDs whose processes are not all in the result. Omits homefs, whose thousands of
+// Adds to `omittedUsers` the users whose processes are not all in the result. Omits homefs, whose thousands of
 // descriptors would add to the downtime of every migration. homefs uses none of a tree's pipes, sockets or offsets.
 async function scanDescriptors(
   processes: readonly NodeProcess[],
   files: UserFiles,
-  omittedUsers: Set<number>,
+  omittedUsers: UserSet,
   gaps: ScanGaps,
 ): Promise<Scan> {
   const longLists = new LongDescriptorLists(files);

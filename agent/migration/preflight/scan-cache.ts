@@ -2,7 +2,7 @@
 // thousands of descriptors and mappings at almost no cost, so the cache limits the memory for each user.
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { NodeProcess } from '../../platform/linux/process-table';
-import { chargedUidOf } from '../../platform/linux/subordinate-ids';
+import { chargedUidOf, type UserSet } from '../../platform/linux/subordinate-ids';
 
 const MAX_USER_BYTES = 32 << 20;
 const MAX_TOTAL_BYTES = 64 << 20;
@@ -72,16 +72,16 @@ export class ScanCache<Item> {
  * Checks that a scan has omitted no process of a tree's user. The omitted processes of other users count as
  * sharing nothing with the tree, so that one user cannot stop the migrations of another.
  *
- * @param omittedUsers the UIDs of the processes that did not fit into the cache
+ * @param omittedUsers the users of the processes that did not fit into the cache
  * @throws {RefusalError} if the scan is incomplete for the tree
  */
 export function assertScanned(
-  omittedUsers: ReadonlySet<number>,
+  omittedUsers: UserSet,
   processes: readonly NodeProcess[],
   treePids: ReadonlySet<number>,
 ): void {
-  if (omittedUsers.size === 0) return;
-  if (processes.some(({ outerPid, uid }) => omittedUsers.has(uid) && treePids.has(outerPid)))
+  if (omittedUsers.isEmpty) return;
+  if (processes.some(({ outerPid, uid }) => treePids.has(outerPid) && omittedUsers.has(uid)))
     throw new RefusalError(refusal('too-much-to-inspect'));
 }
 

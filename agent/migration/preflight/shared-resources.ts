@@ -26,6 +26,7 @@ import {
 import { listFds } from '../../platform/linux/proc/exec-locked-entries';
 import { readPosixLockedFiles } from '../../platform/linux/proc/lock-table';
 import { anyUserRef } from '../../platform/linux/proc/process-ref';
+import { UserSet } from '../../platform/linux/subordinate-ids';
 
 const PF_KTHREAD = 0x00200000; // a kernel thread has no memory map and no files
 const MAPS_BATCH_SIZE = 200; // processes per request to krg-user-files
@@ -53,7 +54,7 @@ export class SharedResources {
   private readonly tracees = new Map<number, Promise<ReadonlyMap<number, NodeProcess>>>();
   private readonly tracers = new Map<NodeProcess, number>();
   private shared: Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> | undefined;
-  private readonly omittedUsers = new Set<number>();
+  private readonly omittedUsers = new UserSet();
   private readonly gaps: ScanGaps = new Map();
 
   constructor(

@@ -96,10 +96,11 @@ export class CallerCheck {
     return userNameOf(this.agent.config, uid);
   }
 
-  // `access.mapped_users` has admitted a mapped user.
+  // `access.mapped_users` has admitted a mapped user. A subordinate UID counts as its owner, so that a user cannot
+  // start a lookup for each.
   private async whyNotListed(uid: number): Promise<Refusal | undefined> {
     const { config } = this.agent;
-    return homeIdentityOf(config, uid) === undefined ? whyNotListed(config, uid) : undefined;
+    return homeIdentityOf(config, uid) === undefined ? whyNotListed(config, chargedUidOf(uid)) : undefined;
   }
 
   // Only the real root is exempt from the limits per user.

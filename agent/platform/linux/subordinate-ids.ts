@@ -39,6 +39,23 @@ export function chargedUidOf(uid: number): number {
   return subordinateOwnerOf(uid) ?? uid;
 }
 
+/** A set of users, in which a subordinate UID stands for its owner. */
+export class UserSet {
+  private readonly chargedUids = new Set<number>();
+
+  get isEmpty(): boolean {
+    return this.chargedUids.size === 0;
+  }
+
+  add(uid: number): void {
+    this.chargedUids.add(chargedUidOf(uid));
+  }
+
+  has(uid: number): boolean {
+    return !this.isEmpty && this.chargedUids.has(chargedUidOf(uid));
+  }
+}
+
 /**
  * Returns a refusal if one of the groups is a subordinate GID without a name. Such a GID belongs to another
  * user on other nodes, and no name reveals the difference.

@@ -4,6 +4,7 @@
 // last close of a user's file. The agent therefore delegates these reads to the helper krg-user-files, which is
 // killed on a timeout.
 import type { ProcessRef } from '../linux/proc/process-ref';
+import { chargedUidOf } from '../linux/subordinate-ids';
 
 /**
  * The files in /proc/PID whose reads can block on the process. Four are not real files: `shared` selects the
@@ -71,17 +72,23 @@ export class ProcMemoryReader {
     processes: readonly OwnedProcess[],
     maxBytes: number,
   ): Promise<readonly (Buffer | undefined)[]> {
-    const nowMs = performance.now();
-    const eligible = processes.filter(({ uid }) => !((this.backoffUntilMs.get(uid) ?? 0) > nowMs));
+    const eligible = this.withoutBlockedUsers(processes);
     const found = new Map(
       await this.fetchFiles(file, eligible, maxBytes).catch(async () => {
-        const users = [...new Set(eligible.map(({ uid }) => uid))];
-        return (
-          await Promise.all(users.map((uid) => this.fetchFilesOfUser(uid, file, eligible, maxBytes)))
-        ).flat();
+        const retries = [...groupByUser(eligible)].map(([uid, own]) =>
+          this.fetchFilesOfUser(uid, file, own, maxBytes),
+        );
+        return (await Promise.all(retries)).flat();
       }),
     );
     return processes.map(({ outerPid }) => found.get(outerPid));
+  }
+
+  private withoutBlockedUsers(processes: readonly OwnedProcess[]): readonly OwnedProcess[] {
+    for (const [uid, untilMs] of this.backoffUntilMs)
+      if (untilMs <= performance.now()) this.backoffUntilMs.delete(uid);
+    if (this.backoffUntilMs.size === 0) return processes;
+    return [...groupByUser(processes)].flatMap(([uid, own]) => (this.backoffUntilMs.has(uid) ? [] : own));
   }
 
   private async fetchFilesOfUser(
@@ -90,8 +97,7 @@ export class ProcMemoryReader {
     processes: readonly OwnedProcess[],
     maxBytes: number,
   ): Promise<[number, Buffer][]> {
-    const userProcesses = processes.filter((process) => process.uid === uid);
-    return this.fetchFiles(file, userProcesses, maxBytes).catch(() => {
+    return this.fetchFiles(file, processes, maxBytes).catch(() => {
       this.backoffUntilMs.set(uid, performance.now() + BACKOFF_MS);
       return [];
     });
@@ -122,6 +128,16 @@ export class ProcMemoryReader {
         : splitArguments(text.toString().replace(/\0$/, ''), maxBytes),
     );
   }
+}
+
+// A subordinate UID counts as its owner. Otherwise one user could occupy every helper with a retry for each UID.
+function groupByUser(processes: readonly OwnedProcess[]): Map<number, OwnedProcess[]> {
+  const owners = new Map(
+    [...new Set(processes.map(({ uid }) => uid))].map((uid) => [uid, chargedUidOf(uid)]),
+  );
+  const groups = new Map([...owners.values()].map((owner): [number, OwnedProcess[]] => [owner, []]));
+  for (const process of processes) groups.get(owners.get(process.uid) ?? process.uid)?.push(process);
+  return groups;
 }
 
 /**

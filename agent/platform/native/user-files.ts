@@ -141,7 +141,7 @@ export class UserFiles {
     processes: readonly ProcessRef[],
     filter: { readonly onlyFds?: readonly number[]; readonly onlyUnlinked?: boolean } = {},
   ): Promise<OpenFiles> {
-    const { uid } = readFileCredentials(processes[0]?.outerPid ?? 0);
+    const uid = chargedUidOf(uidOf(processes[0]));
     const request = encodeControl('DescriptorsQuery', {
       processes,
       ...filter,
