@@ -52,17 +52,16 @@ const ENDPOINTS = { sourceOf: nodeOfGuest, targetOf: nodeOfGuest, remoteNodeOf: 
 const guestsOf = ({ owner }: ClusterNode): Map<number, typeof GUEST> =>
   new Map(owner === undefined ? [[GUEST.pid, GUEST]] : []);
 
+const isOwner = (actor: Request['actor']): boolean =>
+  actor?.uid === ROOTLESS.owner?.uid && actor?.userName === ROOTLESS.owner?.userName;
+
 function playRequest(input: FuzzInput): void {
   const [method, sender] = [input.pick(METHODS), input.pick([UNTRUSTED, ROOTLESS, TRUSTED])];
   const received = gatedMessage<Request>(input, `Peer/${method}`, 'request', sender);
   if (received === undefined) return;
   const request = sender.owner === undefined ? received : withOwnerIdentity(sender.owner, received);
   if (callDenialReason(method, request, sender.id, ENDPOINTS, sender) !== undefined) return;
-  if (sender === ROOTLESS && request.actor !== undefined)
-    assert.deepEqual(
-      [request.actor?.uid, request.actor?.userName],
-      [sender.owner?.uid, sender.owner?.userName],
-    );
+  if (sender === ROOTLESS && request.actor !== undefined) assert(isOwner(request.actor));
   if (sender !== UNTRUSTED) return;
   assert(!ROOT_CALLS.includes(method));
   if (GUEST_CALLS.includes(method)) assert.equal(request.tree?.pid ?? request.pid, GUEST.pid);
