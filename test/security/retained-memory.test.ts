@@ -575,6 +575,34 @@ describe('the quota of tasks', () => {
     expect(accept).toHaveBeenCalledTimes(1);
   });
 
+  test.each([
+    ['waits for a checkpoint', 1000],
+    ['waits for krgrun', 0],
+  ])('is not evaded by output before the start that %s', async (_, checkpointMs) => {
+    let sendFromTask: MessageHandler = () => undefined;
+    const close = jest.fn();
+    const localHost = {
+      accept: (send: MessageHandler) => ((sendFromTask = send), { receive: () => undefined, close }),
+    };
+    const peers = { self: { id: 1 }, members: [], name: () => 'n1' };
+    const texts: string[] = [];
+    const task: HomeTask = new HomeTask(
+      { peers, localHost } as never,
+      {
+        start: { checkpointMs },
+        bundle: EMPTY,
+        send: ({ text = '' }: TaskMessage) => (texts.push(text), false),
+        freeBytes: () => (2 << 20) - task.bufferedBytes,
+      } as never,
+    );
+    cleanups.push(() => task.close());
+    void task.start(1);
+    times(3, () => sendFromTask({ kind: 'output', data: Buffer.alloc(1 << 20) }));
+    await nextTurn();
+    expect(texts.at(-1)).toContain('agent memory');
+    expect(close).toHaveBeenCalled();
+  });
+
   test('is not evaded by padding around the data of a chunk', () => {
     const receive = jest.fn<void, [TaskMessage]>();
     const data = Buffer.alloc(2 << 20).subarray(0, 1);

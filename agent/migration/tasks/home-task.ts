@@ -64,8 +64,8 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private overdueSinceMs: number | undefined;
   private generationCounter = 0;
   private current: TaskGeneration | undefined;
-  /** The generations that are being started. They must not outlive the task, which frees its quota when it ends. */
-  private readonly starting = new Set<TaskGeneration>();
+  /** Includes every open generation: the current one, those being started, and one being replaced. */
+  private generations: readonly TaskGeneration[] = [];
   private readonly state: TaskState;
   private readonly stateForwarder: StateForwarder;
   private checkpointOutputBytes = 0; // bytes of output that the current generation wrote before the latest checkpoint
@@ -98,8 +98,13 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       this.state.bufferedBytes +
       this.pendingStateBytes +
       this.unreadBytes +
-      (this.current?.bufferedBytes ?? 0)
+      this.liveGenerations.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0)
     );
+  }
+
+  // A lost generation keeps its buffered output until another generation becomes current.
+  private get liveGenerations(): TaskGeneration[] {
+    return this.generations.filter((generation) => !generation.isClosed || generation === this.current);
   }
 
   get cpuMs(): number {
@@ -120,7 +125,6 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     if (this.hasEnded) return refuse('task-exited').error;
     const nextGeneration = this.createGeneration(node, limitRunnable);
     const refusal = (await nextGeneration.prepare()) ?? (await this.commit(nextGeneration));
-    this.starting.delete(nextGeneration);
     if (refusal !== undefined) nextGeneration.close();
     return refusal;
   }
@@ -166,12 +170,11 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       this.sendToClient({ kind: 'output', data }),
     );
     const nextGeneration: TaskGeneration = new TaskGeneration(this.hostContext, node, start, bundle, output, {
-      receive: (message) =>
-        nextGeneration === this.current ? this.receive(message, nextGeneration) : undefined,
+      receive: (message) => this.receive(message, nextGeneration),
       onLost: (message) => (nextGeneration === this.current ? void this.recover(message) : undefined),
       freeBytes,
     });
-    this.starting.add(nextGeneration);
+    this.generations = [...this.liveGenerations, nextGeneration];
     return nextGeneration;
   }
 
@@ -191,7 +194,6 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       refusal = await this.commit(nextGeneration);
       if (refusal !== undefined) this.resumeAfterFreeze();
     }
-    this.starting.delete(nextGeneration);
     this.isMigrating = false;
     this.stateForwarder.forward(this.state);
     if (refusal === undefined) {
@@ -224,9 +226,13 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
 
   private receive(message: TaskMessage, from: TaskGeneration): void {
     if (this.launch.freeBytes() < 0) return this.end({ kind: 'failed', text: MEMORY_LIMIT_MESSAGE });
+    // Any generation can write output, because the top level of a task's module runs before the start.
+    if (message.kind === 'output') this.checkBufferedOutput(from);
+    else if (from === this.current) this.handleEvent(message, from);
+  }
+
+  private handleEvent(message: TaskMessage, from: TaskGeneration): void {
     switch (message.kind) {
-      case 'output':
-        return this.checkBufferedOutput(from);
       case 'checkpoint':
         return this.awaitOutputBeforeState(message, from);
       case 'figures':
@@ -288,14 +294,15 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.usage = { cpuMs, rssBytes };
   }
 
-  private checkBufferedOutput({ output }: TaskGeneration): void {
-    if (output.bufferedBytes > MAX_BUFFERED_OUTPUT_BYTES)
+  private checkBufferedOutput(from: TaskGeneration): void {
+    const { bufferedBytes } = from.output;
+    const needsCheckpoint = from === this.current && bufferedBytes > OUTPUT_CHECKPOINT_THRESHOLD_BYTES;
+    if (bufferedBytes > MAX_BUFFERED_OUTPUT_BYTES)
       this.end({
         kind: 'failed',
         text: `the task wrote ${MAX_BUFFERED_OUTPUT_BYTES >> 20} MiB without reaching a checkpoint; output is buffered until then, so call ctx.checkpoint() more often`,
       });
-    else if (output.bufferedBytes > OUTPUT_CHECKPOINT_THRESHOLD_BYTES && this.overdueSinceMs === undefined)
-      this.requestCheckpoint();
+    else if (needsCheckpoint && this.overdueSinceMs === undefined) this.requestCheckpoint();
   }
 
   private requestCheckpoint(): void {
@@ -368,7 +375,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.hasEnded = true;
     clearTimeout(this.timer);
     this.stateWait.finish(refuse('task-exited').error);
-    for (const generation of new Set([this.current, ...this.starting])) generation?.close();
+    for (const generation of this.generations) generation.close(); // the task's quota is free from now on
     this.emit('ended', status);
   }
 }
