@@ -515,6 +515,17 @@ while (closed := select.select([sys.stdin, *held], [], [])[0][0]) is not sys.std
   );
 });
 
+test('runs nothing under the subordinate UIDs of a directory service, which /etc/subuid omits', async () => {
+  const launchWith = async (source: string): Promise<string> => {
+    await shell(
+      `sed -i /^subid:/d /etc/nsswitch.conf; echo 'subid: ${source}' >>/etc/nsswitch.conf; touch /etc/subuid`,
+    );
+    return (await shell(`${setprivFor(2 ** 31 + 7).join(' ')} krgrun --node n2 true`)).stderr;
+  };
+  expect(await launchWith('sss')).toContain('[subordinate-uid]');
+  expect(await launchWith('files')).not.toContain('[subordinate-uid]');
+});
+
 test('gives a user no other UIDs in the namespace of krgps, which still shows every owner', async () => {
   const request = `
 import ctypes, socket
