@@ -49,7 +49,7 @@ test('depends only on what Ubuntu 22.04 has', () => {
   const depends = execFileSync('dpkg-deb', ['-f', file, 'Depends'], { encoding: 'utf8' });
   expect(depends).toMatch(/^libc6 \(>= 2\.(\d|[12]\d|3[0-5])\b[.\d]*\), procps, util-linux/);
   // A minimal installation has these libraries, so the package installs without a package archive.
-  const minimal = /^lib(c6|seccomp2|ssl3|pam0g|stdc\+\+6|atomic1)$/;
+  const minimal = /^lib(c6|seccomp2|ssl3|zstd1|pam0g|stdc\+\+6|atomic1)$/;
   expect(depends.match(/lib[^ ,\n]+/g)?.filter((name) => !minimal.test(name))).toEqual([]);
 });
 
