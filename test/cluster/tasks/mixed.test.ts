@@ -243,6 +243,27 @@ test("lets users signal their own tasks from either kind of node, but not other 
   expect(await bobTask.end()).toMatchObject({ code: 0 });
 });
 
+test('balances tasks from an overloaded laptop to the other nodes, which can drain them again', async () => {
+  const file = join(scratch.path, 'busy');
+  const started = [...Array.from({ length: 5 }, () => '--home'), '--best'].map((placement) =>
+    lab.spawn(...atLaptop('krgrun', placement, '--task', BUSY, file)),
+  );
+  for (const run of started) await run.waitForOutput(/started\n/);
+  const locations = async (): Promise<string[]> =>
+    (await lab.output('n1', ['krgps', '-o', 'node=,args=']))
+      .split('\n')
+      .filter((row) => row.includes(`busy-task.mjs ${file}`))
+      .map((row) => row.trim().split(' ')[0] ?? '');
+  expect(await runOnLaptop('krgadm', 'cluster', 'start')).toMatchObject({ code: 0 });
+  await eventually(locations, (nodes) => nodes.filter((node) => node !== 'laptop').length >= 2, 60_000);
+  expect(await runOnLaptop('krgadm', 'cluster', 'stop', '--stay')).toMatchObject({ code: 0 });
+  await waitForTaskMigrations(lab, ['n1', 'n2', 'n3'], started.length);
+  await lab.output('n1', ['krgadm', 'nodes', 'expel', 'n1']); // n1 asks the tasks' home node to migrate them
+  expect(await locations()).not.toContain('n1');
+  writeFileSync(file, '');
+  for (const run of started) expect(await run.result()).toMatchObject({ code: 0 });
+}, 120_000);
+
 /** Runs `body` while Alice's UID belongs to Carol on n2. */
 async function whileCarolHasUid(body: () => Promise<void>): Promise<void> {
   await lab.output('n2', ['sed', '-i', 's/^nobody:/carol:/', '/etc/passwd']);
@@ -280,27 +301,6 @@ test("separates the laptop's owner from another user who has the owner's UID on 
   });
   expect(await aliceTask.end()).toMatchObject({ code: 0 });
 });
-
-test('balances tasks from an overloaded laptop to the other nodes, which can drain them again', async () => {
-  const file = join(scratch.path, 'busy');
-  const started = [...Array.from({ length: 5 }, () => '--home'), '--best'].map((placement) =>
-    lab.spawn(...atLaptop('krgrun', placement, '--task', BUSY, file)),
-  );
-  for (const run of started) await run.waitForOutput(/started\n/);
-  const locations = async (): Promise<string[]> =>
-    (await lab.output('n1', ['krgps', '-o', 'node=,args=']))
-      .split('\n')
-      .filter((row) => row.includes(`busy-task.mjs ${file}`))
-      .map((row) => row.trim().split(' ')[0] ?? '');
-  expect(await runOnLaptop('krgadm', 'cluster', 'start')).toMatchObject({ code: 0 });
-  await eventually(locations, (nodes) => nodes.filter((node) => node !== 'laptop').length >= 2, 60_000);
-  expect(await runOnLaptop('krgadm', 'cluster', 'stop', '--stay')).toMatchObject({ code: 0 });
-  await waitForTaskMigrations(lab, ['n1', 'n2', 'n3'], started.length);
-  await lab.output('n1', ['krgadm', 'nodes', 'expel', 'n1']); // n1 asks the tasks' home node to migrate them
-  expect(await locations()).not.toContain('n1');
-  writeFileSync(file, '');
-  for (const run of started) expect(await run.result()).toMatchObject({ code: 0 });
-}, 120_000);
 
 test('refuses to send processes to the laptop, and skips the laptop in cluster-wide operations', async () => {
   const sleep = lab.spawn('n1', ['krgrun', 'sh', '-c', 'echo $$; exec sleep 1000'], { stdin: '' });
