@@ -621,6 +621,25 @@ describe('the quota of tasks', () => {
     expect(before - quota.freeBytesFor(7)).toBeGreaterThan(1 << 20);
   });
 
+  test('starts one runner per turn of the event loop, although many tasks have waited for one check', async () => {
+    let turn = 0;
+    const turns: number[] = [];
+    const check = Promise.resolve(undefined);
+    const checkAdmission = (): object => (
+      turns.push(turn),
+      { kind: 'failed', message: 'no runner is needed' }
+    );
+    const environment = { checkUser: () => check, checkAdmission };
+    times(5, () =>
+      new HostedTask({} as never, () => true, environment as never).receive({
+        kind: 'prepare',
+        start: { uid: 7 } as never,
+      }),
+    );
+    for (; turns.length < 5; turn++) await nextTurn();
+    expect(new Set(turns).size).toBe(5);
+  });
+
   test('limits the chunks that arrive before a message has named the user', () => {
     const { chunks } = new HostedTask({} as never, () => true, {} as never);
     const push = (): void => chunks.push({ more: true, data: Buffer.alloc(1 << 19) } as never);

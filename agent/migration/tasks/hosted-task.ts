@@ -13,6 +13,7 @@ import { Throttle } from '../../platform/daemon/throttle';
 import { attempt } from '../../platform/linux/proc/proc';
 import { failure } from '../../../proto/errors';
 import { QUEUED_MESSAGE_BYTES } from './task-memory';
+import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import { ChunkReader, type MessageHandler, type TaskMessage } from './task-messages';
 import { RUN_AS_VARIABLE_PREFIX, type RunAsCommand } from './task-credentials';
 
@@ -148,7 +149,11 @@ export class HostedTask {
     const { checkUser } = this.environment;
     if (checkUser === undefined) return this.admit(start, undefined);
     checkUser(start)
-      .then((denial) => this.isClosed || this.admit(start, denial))
+      .then(async (denial) => {
+        // Many tasks can wait for one check, and the start of each runner blocks the agent.
+        if (denial === undefined && !this.isClosed) await awaitUserTurn(start.uid);
+        if (!this.isClosed) this.admit(start, denial);
+      })
       .catch((error: unknown) => this.sendRefusal(failure('cannot start the task', error)));
   }
 
