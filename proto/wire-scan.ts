@@ -6,20 +6,26 @@ const LENGTH_DELIMITED = 2;
 /** The wire types of proto3. The other two delimit groups, which nest without a length. */
 const WIRE_TYPES: ReadonlySet<number> = new Set([0, 1, LENGTH_DELIMITED, 5]);
 const SCALAR_WIRE_TYPES: Readonly<Record<string, number | undefined>> = types.basic;
+/**
+ * A map becomes an object, and V8 hashes an object's integer keys without a secret. Listing such keys takes
+ * quadratic time if the sender makes them collide. Twice the number of groups that a sandbox can have.
+ */
+const MAX_INTEGER_KEYS = 2048;
 
 /** The part of a message type that the scan needs. */
 interface Layout {
   readonly fieldsById: Readonly<Record<number, FieldLayout | undefined>>;
   readonly fieldsArray: readonly unknown[];
 }
-type FieldLayout = Pick<Field, 'name' | 'type' | 'resolvedType' | 'repeated'>;
+type FieldLayout = Pick<Field, 'name' | 'type' | 'resolvedType' | 'repeated'> & { readonly isMapKey?: true };
 
-class TooManyValues extends Error {}
+class LimitExceeded extends Error {}
 
 /**
  * Checks that decoding `bytes` as `type` creates at most `maxValues` values. Each field on the wire and each
  * element of a list counts as one value. Each nested message also counts once per declared field, because the
- * decoder fills in the defaults. The scan stops at the limit, so its own cost is bounded too.
+ * decoder fills in the defaults. The scan stops at the limit, so its own cost is bounded too. Also
+ * checks that the message's maps have at most `MAX_INTEGER_KEYS` keys that are numbers or start with a digit.
  *
  * @param unusualTextValues the additional count for each string that has a byte outside printable ASCII. Decoding
  *   and masking such a string costs several times as much as a plain string.
@@ -35,9 +41,7 @@ export function scanMessage(
     new Scanner(bytes, maxValues, unusualTextValues).message(type, bytes.length);
     return undefined;
   } catch (error) {
-    return error instanceof TooManyValues
-      ? `the message has more than ${maxValues} values`
-      : `the message is malformed: ${(error as Error).message}`;
+    return `the message ${error instanceof LimitExceeded ? 'has more than' : 'is malformed:'} ${(error as Error).message}`;
   }
 }
 
@@ -45,10 +49,12 @@ export function scanMessage(
 // reader, and rejects a field with the wrong wire type, which the decoder would read by its declared type.
 class Scanner {
   private readonly reader: BufferReader;
+  private values = 0;
+  private integerKeys = 0;
 
   constructor(
     private readonly bytes: Uint8Array,
-    private valuesLeft: number,
+    private readonly maxValues: number,
     private readonly unusualTextValues: number,
   ) {
     this.reader = new BufferReader(bytes);
@@ -61,8 +67,19 @@ class Scanner {
       const [field, wireType] = [fieldsById[tag >>> 3], tag & 7];
       if (!WIRE_TYPES.has(wireType)) throw new Error(`unsupported wire type ${wireType}`);
       if (field === undefined) this.reader.skipType(wireType);
+      else if (field.isMapKey === true) this.mapKey(field, wireType);
       else this.field(field, wireType);
     });
+  }
+
+  private mapKey(key: FieldLayout, wireType: number): void {
+    const start = this.reader.pos;
+    const isInteger =
+      key.type !== 'string' || (this.reader.uint32() > 0 && isDigit(this.bytes[this.reader.pos]));
+    if (isInteger && ++this.integerKeys > MAX_INTEGER_KEYS)
+      throw new LimitExceeded(`${MAX_INTEGER_KEYS} integer keys`);
+    this.reader.pos = start;
+    this.field(key, wireType);
   }
 
   private field(field: FieldLayout, wireType: number): void {
@@ -100,10 +117,12 @@ class Scanner {
   }
 
   private count(values: number): void {
-    this.valuesLeft -= values;
-    if (this.valuesLeft < 0) throw new TooManyValues();
+    this.values += values;
+    if (this.values > this.maxValues) throw new LimitExceeded(`${this.maxValues} values`);
   }
 }
+
+const isDigit = (byte = 0): boolean => byte >= 0x30 && byte <= 0x39;
 
 function isPrintableAscii(bytes: Uint8Array, start: number, end: number): boolean {
   for (let offset = start; offset < end; offset++) {
@@ -118,7 +137,7 @@ function nestedLayoutOf(field: FieldLayout): Layout | undefined {
   if (!(field instanceof MapField))
     return field.resolvedType instanceof Type ? field.resolvedType : undefined;
   const { name, keyType, type, resolvedType } = field;
-  const key = { name, type: keyType, resolvedType: null, repeated: false };
+  const key = { name, type: keyType, resolvedType: null, repeated: false, isMapKey: true } as const;
   const value = { name, type, resolvedType, repeated: false };
   return { fieldsById: { 1: key, 2: value }, fieldsArray: [key, value] };
 }

@@ -39,6 +39,7 @@ import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { Restarts } from '../../checkpoint/restarts';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
+import { scanRequests } from './scan-requests';
 import { limitRunningHandlers } from './running-handlers';
 import { limitLocalCalls } from '../../cluster/rpc/heap-shares';
 import { limitOpenCalls } from '../../cluster/rpc/open-calls';
@@ -251,7 +252,7 @@ export class LocalService {
       ...SERVER_OPTIONS.interceptors,
     ];
     const server = new Server({ ...SERVER_OPTIONS, interceptors });
-    addServices(server, services, caller);
+    addServices(server, services.map(scanRequests), caller);
     this.servers.add(server);
     socket.once('close', () => {
       this.servers.delete(server);
