@@ -7,16 +7,17 @@ import { startLab, type Lab } from '../helpers/lab';
 const ROOT = join(__dirname, '../..');
 const BYSTANDER = 1001;
 const CHILDREN = 900;
+const FORK_TIMEOUT_MS = 45_000; // the forks need 1.5 s of a CPU that other tests keep busy
 
-// Forks a chain of 17 ancestors, and then the children. All processes exit at the end of the input.
+// Forks a chain of 17 ancestors, and then the children. All processes exit at the end of the input. The program is a
+// shell, which needs half as much CPU time for that as Python.
 const FORK = `
-import os, sys
-for _ in range(17):
-    if os.fork(): os.wait(); os._exit(0)
-for _ in range(${CHILDREN}):
-    if not os.fork(): break
-else: print("ready", flush=True)
-os.read(0, 1); os._exit(0)`;
+descend() {
+  if [ $1 -gt 0 ]; then (descend $(($1 - 1))); exit; fi
+  i=0; while [ $((i += 1)) -le ${CHILDREN} ]; do read line <&3 & done
+  echo ready; read line
+}
+exec 3<&0; descend 17`;
 
 // The scripts stand in for the agent.
 const PRELUDE = `const linux = process.argv[1] + '/dist/agent/platform/linux', native = process.argv[1] + '/native/build';
@@ -73,9 +74,9 @@ beforeEach(async () => {
 });
 
 // The bystander starts last, so that the table reaches the bystander with the attacker's budget exhausted.
-async function scanBesideAttacker(python: string, script: string): Promise<string> {
-  const attacker = lab.spawn('n1', [...setprivFor(ATTACKER), python, '-c', FORK], { cwd: '/' });
-  await attacker.waitForOutput(/ready/);
+async function scanBesideAttacker(shell: string, script: string): Promise<string> {
+  const attacker = lab.spawn('n1', [...setprivFor(ATTACKER), shell, '-c', FORK], { cwd: '/' });
+  await attacker.waitForOutput(/ready/, FORK_TIMEOUT_MS);
   const bystander = lab.spawn('n1', [...setprivFor(BYSTANDER), 'sh', '-c', 'echo ready; read line'], {
     cwd: '/',
   });
@@ -87,13 +88,13 @@ async function scanBesideAttacker(python: string, script: string): Promise<strin
 }
 
 test('reads the common ancestors of processes named criu only once per refresh', async () => {
-  await lab.output('n1', ['sh', '-c', 'mount -t tmpfs none /opt && cp /usr/bin/python3 /opt/criu']);
+  await lab.output('n1', ['sh', '-c', 'mount -t tmpfs none /opt && cp /bin/sh /opt/criu']);
   expect(Number(await scanBesideAttacker('/opt/criu', COUNT_LINK_READS))).toBeLessThan(1.5);
 });
 
 test("postpones the identification of one user's many processes, and treats only that user as stalled", async () => {
   const { first, second, later, isStalled } = JSON.parse(
-    await scanBesideAttacker('/usr/bin/python3', EXHAUST_BUDGET),
+    await scanBesideAttacker('/bin/sh', EXHAUST_BUDGET),
   ) as Record<'first' | 'second' | 'later', Counts> & { isStalled: boolean[] };
   expect(first.attacker).toBeLessThan(CHILDREN - 200);
   expect(second.attacker).toBeGreaterThan(first.attacker);
