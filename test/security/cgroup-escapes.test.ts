@@ -166,7 +166,7 @@ test.each([
     mkdir -p /run/krg/failpoints; failpoint=/run/krg/failpoints/${failpoint}; echo pause >$failpoint
     ${command} >&2 & request=$!
     until [ -e $failpoint.reached ]; do sleep 0.01; done
-    echo 1 >$slice/cgroup.freeze; rm $failpoint*; wait $request; echo $?; echo 0 >$slice/cgroup.freeze
+    echo 1 >$slice/cgroup.freeze; rm -f $failpoint*; wait $request; echo $?; echo 0 >$slice/cgroup.freeze
     while grep -q freeze- /proc/{$pid,$child}/cgroup; do sleep 0.01; done
     sed -n 's/^0:://p' /proc/{$pid,$child}/cgroup; find $slice -name 'freeze-*'; kill -KILL $pid $child`);
     expect(stdout).toBe(`${code}\n/slice/paused-${name}/service\n/slice/paused-${name}/service/inner\n`);

@@ -41,7 +41,7 @@ test.each(['before', 'during'])(
       if (guest === undefined) {
         await shell(`until [ -e ${FAILPOINT}.reached ]; do sleep 0.05; done`);
         guest = await startGuestWithPid(pid);
-        await shell(`rm ${FAILPOINT} ${FAILPOINT}.reached`);
+        await shell(`rm -f ${FAILPOINT} ${FAILPOINT}.reached`);
       }
       expect((await migration).stderr).toBe('');
       run.stdin.end('input\n');

@@ -214,7 +214,7 @@ test('a restore is aborted if its node runs out of memory, and the job continues
   const migration = asAnna(`migrate --mode copy ${job.pid} n2 2>&1; echo "status $?"`);
   await until(() => asRoot('n2', `ls ${failpoint}.reached; true`), /reached/);
   await resident.grow(335).done();
-  await asRoot('n2', `rm ${failpoint}*`);
+  await asRoot('n2', `rm -f ${failpoint}*`);
   // A slow source can notice the closed data connection first.
   expect(await migration).toMatch(/\[(restore-out-of-memory|page-transfer-failed)\][^]*status 1$/);
   expect(await asRoot('n2', 'krgadm log')).toContain(`the restore of ${job.pid} was aborted`);

@@ -389,7 +389,7 @@ while True:
     child.kill(); child.wait()
     if deducted > downtime + 0.3: break
 print(deducted > downtime + 0.3, deducted <= now - began)`).finally(() =>
-      lab.output('n1', ['sh', '-c', `rm ${failpoint}*`]),
+      lab.output('n1', ['sh', '-c', `rm -f ${failpoint}*`]),
     );
     expect(lines).toEqual(['True True']);
   }, 120_000);
@@ -405,7 +405,7 @@ test.each([
   async (_, prefix) => {
     const failpoint = '/run/krg/failpoints/target-resuming';
     await lab.output('n2', ['sh', '-c', `rm -f ${failpoint}.reached; echo pause > ${failpoint}`]);
-    const delay = `until [ -e ${failpoint}.reached ]; do sleep 0.02; done; sleep 3; rm ${failpoint}*`;
+    const delay = `until [ -e ${failpoint}.reached ]; do sleep 0.02; done; sleep 3; rm -f ${failpoint}*`;
     const delaying = lab.spawn('n2', ['sh', '-c', delay]);
     const driver = `
 began = time.monotonic()

@@ -244,7 +244,7 @@ test.each([
   const migration = migrates ? migrateTo(lab, pid, 'n2') : undefined;
   await shell(
     'n1',
-    `until [ -e ${failpoint}.reached ]; do sleep 0.02; done; renice 6 ${pid}; rm ${failpoint}*`,
+    `until [ -e ${failpoint}.reached ]; do sleep 0.02; done; renice 6 ${pid}; rm -f ${failpoint}*`,
   );
   await migration;
   run.stdin.end();

@@ -236,7 +236,7 @@ test('migrates a program onward while the claim of its locked, mapped file is pe
   await shell('n1', 'rm home-restored*');
   await departure;
   const onward = migrateTo(lab, pid, 'n3');
-  const failpoints = await shell('n2', 'sleep 1; ls; rm source-detaching*');
+  const failpoints = await shell('n2', 'sleep 1; ls; rm -f source-detaching*');
   // On a stalled machine the claim can expire first, and the freeze is then correct.
   const frozeDuringClaim =
     failpoints.includes('source-detaching.reached') && performance.now() < claimExpiresMs;
