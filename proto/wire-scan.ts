@@ -7,8 +7,8 @@ const LENGTH_DELIMITED = 2;
 const WIRE_TYPES: ReadonlySet<number> = new Set([0, 1, LENGTH_DELIMITED, 5]);
 const SCALAR_WIRE_TYPES: Readonly<Record<string, number | undefined>> = types.basic;
 /**
- * A map becomes an object, and V8 hashes an object's integer keys without a secret. Listing such keys takes
- * quadratic time if the sender makes them collide. Twice the number of groups that a sandbox can have.
+ * A map becomes an object, and V8 hashes an object's integer keys without a secret. Listing colliding keys
+ * takes quadratic time. The limit is twice MAX_USER_GROUPS in native/lib/privileges.h.
  */
 const MAX_INTEGER_KEYS = 2048;
 

@@ -309,7 +309,7 @@ export class JoinRequests {
     });
   }
 
-  // Only a proof or a manual approval gives away such an ID, because the new holder could replace the key.
+  // A remembered ID needs a TPM proof or a manual approval, because a new holder could replace the sealed key.
   private claimsRememberedId(machine: Waiting | undefined): boolean {
     const id = machine && this.nodeOf(machine);
     return id !== undefined && this.remembered.ids.includes(id);

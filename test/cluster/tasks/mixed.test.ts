@@ -264,11 +264,11 @@ test('balances tasks from an overloaded laptop to the other nodes, which can dra
   for (const run of started) expect(await run.result()).toMatchObject({ code: 0 });
 }, 120_000);
 
-/** Runs `body` while Alice's UID belongs to Carol on n2. */
-async function whileCarolHasUid(body: () => Promise<void>): Promise<void> {
+/** Runs `action` while Alice's UID belongs to Carol on n2. */
+async function whileCarolHasUid(action: () => Promise<void>): Promise<void> {
   await lab.output('n2', ['sed', '-i', 's/^nobody:/carol:/', '/etc/passwd']);
   try {
-    await body();
+    await action();
   } finally {
     await lab.output('n2', ['sed', '-i', 's/^carol:/nobody:/', '/etc/passwd']);
   }
