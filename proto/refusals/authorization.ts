@@ -124,6 +124,14 @@ export const AUTHORIZATION_REFUSALS = {
     summary: "The task's UID belongs to different users on the two nodes.",
     remedy: 'Use the same UIDs on all nodes.',
   },
+  'task-owner-without-account': {
+    kind: 'not-permitted',
+    message: ({ node, name, uid, gid }: { node: string; name: string; uid: number; gid: number }) =>
+      `${node} has no account ${name} with UID ${uid} in group ${gid}, which a task from a rootless agent needs`,
+    summary: "The node lacks the account of the rootless agent's owner, or the account has left its group.",
+    remedy:
+      'Ask the administrator for an account on that node, or for a new token if your group has changed.',
+  },
   'wait-not-permitted': {
     kind: 'not-permitted',
     message: ({ pid }: { pid: number }) => `cannot wait for process ${pid}: Operation not permitted`,

@@ -178,6 +178,20 @@ export const CLUSTER_REFUSALS = {
     summary: 'The CA renews the certificate of a node at most once an hour.',
     remedy: "Check the node's clock. The node retries automatically.",
   },
+  'renewal-owner-without-account': {
+    kind: 'not-permitted',
+    message: ({ node, name, uid }: { node: string; name: string; uid: number }) =>
+      `the CA node has no account ${name} with UID ${uid}, the owner of ${node}`,
+    summary: "The CA renews a rootless agent's certificate only while the CA node has the owner's account.",
+    remedy: 'Create the account on the CA node, or remove the agent with `krgadm nodes del`.',
+  },
+  'certificate-not-newer': {
+    kind: 'failed',
+    message: ({ id }: { id: number }) =>
+      `a new certificate for node ${id} would not be newer than its latest`,
+    summary: "The node got a certificate within the same second, or the CA node's clock was set back.",
+    remedy: 'Try again. If the refusal persists, check the clock of the CA node.',
+  },
   'invalid-signing-request': {
     kind: 'bad-input',
     message: () => 'invalid certificate signing request',

@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { PendingJoinsRequest__Output, ApprovalReply__Output, JoinClient } from '../../proto';
 import {
   createAuthority,
@@ -40,6 +41,9 @@ let ca: KeyedCertificate, caPem: string, authority: Authority;
 let agent: ClusterContext, joinRequests: JoinRequests, server: JoinServer;
 const alive = new Set<number>();
 let machines = 0;
+// A node gets at most one certificate per second, which is the resolution of a certificate's dates.
+const MIN_REBOOT_MS = 1100;
+let rebootTime = Promise.resolve();
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'krg-asking-'));
@@ -68,7 +72,7 @@ beforeAll(async () => {
     log: { warn: () => undefined },
   } as unknown as ClusterContext;
   authority = new Authority(agent, roster, join(directory, 'key.pem'));
-  joinRequests = new JoinRequests(agent, authority, () => undefined);
+  joinRequests = new JoinRequests(agent, authority, () => (rebootTime = sleep(MIN_REBOOT_MS)));
   const tls = {
     ca: Buffer.from(caPem),
     cert: Buffer.from(ownKeys.certPem),
@@ -122,6 +126,7 @@ async function startJoin(
   setTime?: (timeMs: number) => void,
   { at: targetPort = port, authority = fingerprintOf(caPem).toString('base64url') } = {},
 ): Promise<PendingJoin> {
+  await rebootTime;
   const at = join(directory, `machine-${(machines += 1)}`);
   const files = Object.fromEntries(
     ['config', 'ca', 'cert', 'key', 'joiningKey', 'authorityKey', 'lib'].map((file) => [
@@ -216,6 +221,7 @@ test('keeps the IDs of machines that return with swapped addresses', async () =>
   const joinAndApprove = async (product: string, address: string): Promise<string | number> =>
     runAction('approve', await submitRequest(product, `pc-${product}`, address));
   const [first, second] = [await joinAndApprove('x', '10.0.1.1'), await joinAndApprove('y', '10.0.1.2')];
+  await rebootTime;
   expect([await joinAndApprove('x', '10.0.1.2'), await joinAndApprove('y', '10.0.1.1')]).toEqual([
     first,
     second,
@@ -237,6 +243,7 @@ describe('a remembered machine', () => {
    * Requests to join with the remembered machine's name, MAC address and product UUID, which are all public.
    */
   async function claimIdentity(sealedKey = 'sealed last'): Promise<JoinAttempt> {
+    await rebootTime;
     const client = createJoinClient({ host: '127.0.0.1', port }, caPem, () => undefined);
     clients.push(client);
     const { requestPem } = await createSigningRequest();

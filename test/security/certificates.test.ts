@@ -1,7 +1,7 @@
 // Tests what the holder of an old node key or of a leaked join token can obtain from the certificate
 // authority (CA).
 import { X509Certificate } from 'node:crypto';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Authority } from '../../agent/cluster/membership/authority';
@@ -142,4 +142,41 @@ test('a single-use token does not admit its first key again after a renewal', as
   const renewal = signRenewal((await createSigningRequest()).requestPem, keyPem);
   expect(await authority.renew(3, renewal, new Date(Date.now() + 2000))).toMatchObject({ ok: true });
   expect(await admit('second')).toMatchObject({ error: { code: 'token-used' } });
+});
+
+test('a diskless machine gets no second certificate that the roster would not record', async () => {
+  const now = new Date();
+  const readmit = async (): Promise<unknown> => {
+    const created = authority.tokens.create(1, 1, now.getTime());
+    const { requestPem } = await createSigningRequest();
+    const claim = {
+      requestPem,
+      name: 'n2',
+      address: '10.0.0.2',
+      port: 7700,
+      isRootless: false,
+      previousId: 2,
+    };
+    return authority.admit(parseToken(created.ok ? created.value : '')?.id ?? '', claim, now);
+  };
+  expect(await readmit()).toMatchObject({ ok: true });
+  expect(await readmit()).toMatchObject({ error: { code: 'certificate-not-newer' } });
+});
+
+test.each([
+  ['nobody', 65534, 'renewed'],
+  ['former', 65534, 'renewal-owner-without-account'],
+  ['deleted', 51234, 'renewal-owner-without-account'],
+])('the renewal for a rootless agent of %s (UID %d) ends with %s', async (userName, uid, outcome) => {
+  const ca = {
+    certPem: readFileSync(config.tls.ca, 'utf8'),
+    keyPem: readFileSync(join(directory, 'ca-key'), 'utf8'),
+  };
+  const kind = { owner: { uid, gid: uid, userName, groupName: '' } };
+  const laptop = { nodeId: 3, nodeName: 'laptop', address: '10.0.0.3', port: 7700, kind };
+  const { certPem, keyPem } = await issueNodeCertificate(ca, laptop, daysAgo(300));
+  roster.addCertificate(certPem);
+  const request = signRenewal((await createSigningRequest()).requestPem, keyPem);
+  const renewed = await authority.renew(3, request, new Date());
+  expect(renewed.ok ? 'renewed' : renewed.error.code).toBe(outcome);
 });

@@ -12,6 +12,7 @@ import { JoinTokens } from './join-tokens';
 import { fingerprintOf, isMemberAddress, isMemberName } from '../rpc/member-certificate';
 import { kindOf, tenureOf, type ClusterNode, type MemberKind, type Owner } from '../rpc/member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
+import { accountNameOf } from '../../platform/linux/user-names';
 import { signRemoval, type SignedRemoval } from '../rpc/roster-entries';
 import type { Roster } from '../rpc/roster';
 import { chooseNodeId } from './node-ids';
@@ -109,6 +110,13 @@ export class Authority {
     if (Math.abs(now.getTime() - (this.renewedMs.get(node) ?? -Infinity)) < MIN_RENEWAL_INTERVAL_MS)
       return refuse('renewal-too-soon', { node: member.name });
     this.renewedMs.set(node, now.getTime());
+    const { owner } = member;
+    if (owner !== undefined && (await accountNameOf(owner.uid)) !== owner.userName)
+      return refuse('renewal-owner-without-account', {
+        node: member.name,
+        name: owner.userName,
+        uid: owner.uid,
+      });
     const certPem = await certifyNode(
       this.signer(),
       {
@@ -123,7 +131,7 @@ export class Authority {
       now,
     );
     // The roster keeps only the newest certificate. An unrecorded certificate would be a second valid key.
-    return this.roster.addCertificate(certPem) ? ok(certPem) : refuse('renewed-certificate-invalid');
+    return this.roster.addCertificate(certPem) ? ok(certPem) : refuse('certificate-not-newer', { id: node });
   }
 
   private signer(): { readonly certPem: string; readonly keyPem: string } {
@@ -154,7 +162,7 @@ export class Authority {
       request.key,
       now,
     );
-    this.roster.addCertificate(certPem);
+    if (!this.roster.addCertificate(certPem)) return refuse('certificate-not-newer', { id });
     this.tokens.finishUse(tokenId, now.getTime()); // From now on, the roster recognizes a retry.
     this.agent.journal.add(
       'node',

@@ -15,7 +15,7 @@ import {
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { refusal } from '../../../proto/errors';
 import { UNKNOWN_USER_NAME, whyOtherAccount } from '../../platform/linux/user-names';
-import { whyAccountRefused } from '../../platform/native/account-check';
+import { lookUpAccount, whyAccountRefused } from '../../platform/native/account-check';
 import type { Cgroups } from '../../platform/linux/cgroups';
 import { mustRunIdle, whyNotIdle } from '../../platform/linux/idle-priority';
 import type { Config } from '../../platform/config/config';
@@ -111,9 +111,24 @@ export async function whyTaskUserRefused(
       uid,
       homeName: userName === UNKNOWN_USER_NAME ? 'unassigned' : userName,
     });
-  const accountReason = await whyAccountRefused(agent, { uid, gid, groups: groupsOf(start) }, groupNames);
+  const accountReason =
+    (await whyAccountRefused(agent, { uid, gid, groups: groupsOf(start) }, groupNames)) ??
+    (await whyOwnerLacksAccount(agent, start));
   const realTimeReason = mustRunIdle(agent.config, pid) ? whyTaskNotIdle(start) : undefined;
   return accountReason ?? realTimeReason ?? claimUid(agent.config, uid, userName);
+}
+
+// A root agent checks its users' accounts before it sends their tasks, so a node without accounts can rely on
+// the home node. A rootless agent checks nothing, and its certificate may outlast the owner's account or group.
+async function whyOwnerLacksAccount(
+  { config, nativeDirectory }: Parameters<typeof whyAccountRefused>[0],
+  { uid, gid, userName, credentials }: TaskStart__Output,
+): Promise<Refusal | undefined> {
+  if (credentials.length > 0) return undefined;
+  const { name, memberships } = await lookUpAccount(nativeDirectory, uid, [gid]);
+  return name === userName && memberships.has(gid)
+    ? undefined
+    : refusal('task-owner-without-account', { node: config.node.name, name: userName, uid, gid });
 }
 
 function whyTaskNotIdle(start: TaskIdentity): Refusal | undefined {

@@ -264,13 +264,14 @@ test('balances tasks from an overloaded laptop to the other nodes, which can dra
   for (const run of started) expect(await run.result()).toMatchObject({ code: 0 });
 }, 120_000);
 
-/** Runs `action` while Alice's UID belongs to Carol on n2. */
-async function whileCarolHasUid(action: () => Promise<void>): Promise<void> {
-  await lab.output('n2', ['sed', '-i', 's/^nobody:/carol:/', '/etc/passwd']);
+/** Runs `action` while a sed script has changed the accounts of n2. */
+async function withEditedAccounts(script: string, action: () => Promise<void>): Promise<void> {
+  const files = ['/etc/passwd', '/etc/nsswitch.conf'];
+  await lab.output('n2', ['sed', '-i.original', script, ...files]);
   try {
     await action();
   } finally {
-    await lab.output('n2', ['sed', '-i', 's/^carol:/nobody:/', '/etc/passwd']);
+    for (const file of files) await lab.output('n2', ['mv', `${file}.original`, file]);
   }
 }
 
@@ -281,7 +282,7 @@ test("separates the laptop's owner from another user who has the owner's UID on 
   const asCarol = (...argv: string[]): Promise<CommandResult> =>
     lab.exec('n2', [...as(ALICE), ...argv], { cwd: '/' });
   const aliceTask = await start('n3', 'not-for-carol');
-  await whileCarolHasUid(async () => {
+  await withEditedAccounts('s/^nobody:/carol:/', async () => {
     const sleep = lab.spawn('n2', [...as(ALICE), 'sh', '-c', 'echo $$; read line'], { cwd: '/' });
     const [, carolPid = ''] = await sleep.waitForOutput(/(\d+)\n/);
     const attempts = [
@@ -300,6 +301,21 @@ test("separates the laptop's owner from another user who has the owner's UID on 
     expect(await sleep.result()).toMatchObject({ code: 0 });
   });
   expect(await aliceTask.end()).toMatchObject({ code: 0 });
+});
+
+test.each([
+  ['has been deleted', '/^nobody:/d; s/ systemd//'], // nss-systemd would synthesize the account
+  ['has left the group in the certificate', 's/^nobody:x:65534:65534:/nobody:x:65534:100:/'],
+])("refuses a laptop task if the owner's account %s", async (_change, script) => {
+  const finished = join(scratch.path, 'finished');
+  writeFileSync(finished, '');
+  const runTask = (): Promise<CommandResult> =>
+    runOnLaptop('krgrun', '--node', 'n2', '--task', LINES, finished);
+  // The agent caches an account for 5 s.
+  await eventually(runTask, ({ code }) => code === 0);
+  await withEditedAccounts(script, async () => {
+    await eventually(runTask, ({ stderr }) => stderr.includes('[task-owner-without-account]'));
+  });
 });
 
 test('refuses to send processes to the laptop, and skips the laptop in cluster-wide operations', async () => {

@@ -137,11 +137,11 @@ test.each([
 
 test('admits only rootless agents with a user token, and keeps that role on renewal', async () => {
   const { authority, roster } = startAuthority();
-  const owner = { uid: 1000, gid: 100, userName: 'alice', groupName: 'users' };
+  const owner = { uid: 65534, gid: 100, userName: 'nobody', groupName: 'users' };
   const created = authority.tokens.create(1, 0, now.getTime(), owner);
   const userToken = parseToken(created.ok ? created.value : '')?.id ?? '';
-  expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 1000 }]);
-  expect(await admitMachine(authority, userToken, 0)).toMatch(refusalText('token-for-rootless', 1000));
+  expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 65534 }]);
+  expect(await admitMachine(authority, userToken, 0)).toMatch(refusalText('token-for-rootless', 65534));
   expect(await admitMachine(authority, createToken(authority), 0, { isRootless: true })).toMatch(
     refusalText('token-not-for-rootless'),
   );
@@ -153,7 +153,7 @@ test('admits only rootless agents with a user token, and keeps that role on rene
     new Date(now.getTime() + 1000),
   );
   expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe(
-    'CN=krg-tasks-2-1000-100-YWxpY2U6dXNlcnM',
+    'CN=krg-tasks-2-65534-100-bm9ib2R5OnVzZXJz',
   );
   expect(roster.nodes).toMatchObject([{ id: 2, owner }]);
   expect(await admitMachine(authority, createToken(authority), 2)).toBe(3);
