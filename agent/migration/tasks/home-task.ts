@@ -4,6 +4,7 @@
 // Each run of the task on a node is a generation; see task-generation.ts.
 import { EventEmitter } from 'node:events';
 import { refuse, type Refusal, type Result, type TaskStart__Output } from '../../../proto';
+import { detachedPrefix } from '../../../proto/detach';
 import { isDelta } from '../../../task/delta';
 import { MAX_TIMER_MS } from '../../platform/daemon/bounded-wait';
 import { whyNotRestartable } from '../policy/task-loss';
@@ -20,6 +21,7 @@ const PRECOPY_THRESHOLD_BYTES = 4e6;
 const OUTPUT_CHECKPOINT_THRESHOLD_BYTES = 16 << 20; // This much buffered output triggers an early checkpoint.
 // With this much buffered output, the task evidently never checkpoints, and is ended.
 const MAX_BUFFERED_OUTPUT_BYTES = 256 << 20;
+const MAX_FINAL_TEXT_CHARS = 1000;
 
 /** The task and the connection that krgrun provides at launch. */
 export interface TaskLaunch {
@@ -362,9 +364,16 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.current?.setOutputPaused(false);
   }
 
-  private end(message: TaskMessage): void {
+  // The final message can stay queued after the task's quota has been released, so only small fields are sent.
+  private end({ kind, value = 0, signal = '', text = '' }: TaskMessage): void {
     if (this.hasEnded) return;
     this.current?.output.release();
+    const message = {
+      kind,
+      value,
+      signal: detachedPrefix(signal, MAX_FINAL_TEXT_CHARS),
+      text: detachedPrefix(text, MAX_FINAL_TEXT_CHARS),
+    };
     this.launch.send(message);
     this.close(waitStatusOf(message));
   }

@@ -1,9 +1,13 @@
 // The per-user quota of agent memory for tasks, the JavaScript programs that migrate by serializing their
 // state. The quota covers all of a user's connections, and counts the states, program bundles and output that
-// are in transit or stored for the user's tasks.
+// are in transit or stored for the user's tasks. A user's quota shrinks while other users hold much memory.
 import { totalmem } from 'node:os';
 
 const MAX_BYTES_PER_USER = Math.min(1 << 30, totalmem() / 4);
+/** Below the level at which the heap guard (cluster/rpc/heap-guard.ts) refuses small messages. */
+const MAX_TOTAL_BYTES = 1.25 * MAX_BYTES_PER_USER;
+/** A user may always hold this much, so that other users cannot end tasks with a small state. */
+const GUARANTEED_BYTES = MAX_BYTES_PER_USER / 32;
 
 /**
  * The charge for a message in a send queue, apart from the message's data. Such a message takes a few hundred
@@ -12,7 +16,7 @@ const MAX_BYTES_PER_USER = Math.min(1 << 30, totalmem() / 4);
 export const QUEUED_MESSAGE_BYTES = 4096;
 
 /** The error message for a task that is refused or ended because of the quota. */
-export const MEMORY_LIMIT_MESSAGE = `the user's tasks exceed the limit of ${Math.floor(MAX_BYTES_PER_USER / 2 ** 20)} MiB of agent memory; reduce their state or run fewer tasks`;
+export const MEMORY_LIMIT_MESSAGE = `the user's tasks exceed the limit of ${Math.floor(MAX_BYTES_PER_USER / 2 ** 20)} MiB of agent memory, or the part that other users' tasks leave; reduce their state or run fewer tasks`;
 
 /** A running or launching task that occupies agent memory. */
 export interface MemoryHolder {
@@ -34,8 +38,10 @@ export class TaskMemoryQuota {
 
   /** Returns the user's remaining quota in bytes, which is negative if the quota is exceeded. */
   freeBytesFor(uid: number): number {
-    let freeBytes = MAX_BYTES_PER_USER;
-    for (const holder of this.holders) if (holder.uid === uid) freeBytes -= holder.bufferedBytes;
-    return freeBytes;
+    let [ownBytes, otherBytes] = [0, 0];
+    for (const holder of this.holders)
+      if (holder.uid === uid) ownBytes += holder.bufferedBytes;
+      else otherBytes += holder.bufferedBytes;
+    return Math.min(MAX_BYTES_PER_USER, Math.max(GUARANTEED_BYTES, MAX_TOTAL_BYTES - otherBytes)) - ownBytes;
   }
 }

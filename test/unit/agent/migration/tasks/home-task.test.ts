@@ -1,5 +1,6 @@
 // Tests backpressure between a task (a JavaScript program that migrates without CRIU) and the krgrun process
 // that receives the task's output on the home node.
+import { once } from 'node:events';
 import { HomeTask } from '../../../../../agent/migration/tasks/home-task';
 import type { MessageHandler, TaskMessage } from '../../../../../agent/migration/tasks/task-messages';
 
@@ -67,4 +68,24 @@ test('ends a task whose node ignores the pause, once the unread output exceeds t
   await flood(100);
   expect(sent.map(({ kind }) => kind)).toEqual([...new Array<string>(18).fill('log'), 'failed']);
   task.close();
+});
+
+test("queues only the status and a short error of a node's final message", async () => {
+  let sendFromTask: MessageHandler = () => undefined;
+  const receive = ({ kind }: TaskMessage): void => {
+    if (kind === 'prepare') sendFromTask({ kind: 'ready' });
+    if (kind === 'begin') sendFromTask({ kind: 'began' });
+  };
+  const localHost = {
+    accept: (send: MessageHandler) => ((sendFromTask = send), { receive, close: () => undefined }),
+  };
+  const peers = { self: { id: 1 }, members: [], name: () => 'n1' };
+  const send = jest.fn();
+  const launch = { start: { checkpointMs: 0 }, bundle: Buffer.alloc(0), send, freeBytes: () => 1e9 };
+  const task = new HomeTask({ peers, localHost } as never, launch as never);
+  expect(await task.start(1)).toBeUndefined();
+  const [data, text] = [Buffer.alloc(1 << 20), 'x'.repeat(1 << 20)];
+  sendFromTask({ kind: 'failed', value: 3, text, data, start: { args: [text] } as never });
+  expect(await once(task, 'ended')).toEqual([3 << 8]);
+  expect(send.mock.calls).toEqual([[{ kind: 'failed', value: 3, signal: '', text: 'x'.repeat(1000) }]]);
 });

@@ -8,7 +8,7 @@ import type { TaskChunk__Output } from '../../../../../proto';
 const chunk = (bytes: number, more: boolean): TaskChunk__Output =>
   ({ kind: 'state', data: Buffer.alloc(bytes), more, start: null }) as TaskChunk__Output;
 
-test('shares one quota among all calls of a user, separately from other users', () => {
+test('shares one quota among all calls of a user', () => {
   const memory = new TaskMemoryQuota();
   const fullQuota = memory.freeBytesFor(1000);
   memory.add({ uid: 1000, bufferedBytes: fullQuota - 100 });
@@ -22,7 +22,7 @@ test('shares one quota among all calls of a user, separately from other users', 
   };
   memory.add(holder);
   reader.push(chunk(60, true));
-  expect([memory.freeBytesFor(1000), memory.freeBytesFor(1001)]).toEqual([40, fullQuota]);
+  expect(memory.freeBytesFor(1000)).toBe(40);
   reader.push(chunk(40, false));
   expect(onMessage).toHaveBeenCalledTimes(1);
   reader.push(chunk(60, true));
@@ -32,6 +32,17 @@ test('shares one quota among all calls of a user, separately from other users', 
   expect([reader.bufferedBytes, onMessage.mock.calls.length]).toEqual([0, 1]);
   memory.remove(holder);
   expect(memory.freeBytesFor(1000)).toBe(100);
+});
+
+test('limits all users together, but leaves a small quota to each', () => {
+  const memory = new TaskMemoryQuota();
+  const fullQuota = memory.freeBytesFor(1000);
+  const shares = [1000, 1001, 1002, 1003].map((uid) => {
+    const bufferedBytes = memory.freeBytesFor(uid);
+    memory.add({ uid, bufferedBytes });
+    return bufferedBytes / fullQuota;
+  });
+  expect(shares).toEqual([1, 1 / 4, 1 / 32, 1 / 32]);
 });
 
 test('merges single-byte and empty chunks to limit the memory overhead', () => {
