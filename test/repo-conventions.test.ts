@@ -156,6 +156,19 @@ const configuredHosts = (): string[] => {
   return [...new Set(hosts)].filter((host) => host.includes('.') && !/^(127\.|github\.com$)/.test(host));
 };
 
+// fgets(3) returns the rest of a long line as another line; see native/lib/read-line.h. These files reject such
+// a line, or read text that only becomes an error message.
+const FGETS_USERS = ['notify/main.c', 'proc-view/usage.c', 'restart/criu-reader.c', 'shim/restore.c'];
+
+const splitsLongLines: Rule = (files) =>
+  pathsWhere(
+    files,
+    ({ path, text }) =>
+      /^native\/.*\.c$/.test(path) &&
+      text.includes('fgets(') &&
+      !FGETS_USERS.includes(path.slice('native/'.length)),
+  );
+
 const rules: Readonly<Record<string, Rule>> = {
   'uses kebab-case file names': notKebabCase,
   'has no catch-all files such as utils.ts or index.ts': catchAllFileNames,
@@ -163,6 +176,7 @@ const rules: Readonly<Record<string, Rule>> = {
   'marks commands and scripts as executable': notExecutable,
   'has an Unreleased or version heading in CHANGELOG.md': changelogMissing,
   'has no skipped or focused tests': disabledTests,
+  'reads lines in C with read_line instead of fgets': splitsLongLines,
   'has a manual page for every command': commandsWithoutManual,
   'starts TypeScript, C and protobuf sources with a comment': withoutOpeningComment,
 };
@@ -190,6 +204,7 @@ const skipped = 'test.'.concat("skip('later', () => {});");
 const ruleCases: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
   ['notKebabCase', notKebabCase, file('agent/pageServer.ts'), file('agent/page-server.test.ts')],
   ['notKebabCase', notKebabCase, file('scripts/Build', '#!/bin/sh\n'), file('scripts/lib/build.sh')],
+  ['splitsLongLines', splitsLongLines, file('native/a.c', 'fgets(a)'), file('native/a.c', 'read_line(a)')],
   ['catchAllFileNames', catchAllFileNames, file('agent/utils.ts'), file('proto/index.ts')],
   ['catchAllFileNames', catchAllFileNames, file('agent/index.ts'), file('agent/reindex.ts')],
   [

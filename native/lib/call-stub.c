@@ -6,6 +6,7 @@
 
 #include "lib/mappings.h"
 #include "lib/page-flags.h"
+#include "lib/read-line.h"
 
 #include <elf.h>
 #include <fcntl.h>
@@ -88,7 +89,7 @@ static uint64_t place_stub(int memory, pid_t tid) {
     uint64_t address = 0;
     snprintf(path, sizeof path, "/proc/%d/maps", tid);
     FILE *maps = fopen(path, "re");
-    while (maps != NULL && address == 0 && fgets(line, sizeof line, maps) != NULL) {
+    while (maps != NULL && address == 0 && read_line(line, sizeof line, maps)) {
         if (!parse_mapping(line, &mapping) || mapping.inode == 0) continue;
         if (mapping.inode != first.inode) first = mapping;
         if (strcmp(mapping.permissions, "r-xp") == 0) address = find_padding(memory, first.start, &mapping);

@@ -1,6 +1,8 @@
 /* Maps a line of /proc/PID/cgroup to the cgroup.procs file through which a process joins that cgroup. */
 #include "lib/cgroup-files.h"
 
+#include "lib/read-line.h"
+
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -41,7 +43,7 @@ static bool find_mount(const char *controllers, struct cgroup_mount *mount) {
     bool found = false;
     FILE *mounts = fopen("/proc/self/mountinfo", "re");
     if (mounts == NULL) return false;
-    while (!found && fgets(line, sizeof line, mounts) != NULL) found = parse_mount(line, controllers, mount);
+    while (!found && read_line(line, sizeof line, mounts)) found = parse_mount(line, controllers, mount);
     fclose(mounts);
     return found;
 }

@@ -7,6 +7,7 @@
 
 #include "lib/errors.h"
 #include "lib/mappings.h"
+#include "lib/read-line.h"
 #include "lib/traced-process.h"
 
 #include <errno.h>
@@ -28,7 +29,7 @@ static unsigned long find_in_vdso(pid_t tid, const char *instruction) {
     snprintf(path, sizeof path, "/proc/%d/maps", tid);
     FILE *maps = fopen(path, "re");
     if (maps == NULL) return 0;
-    while (!is_found && fgets(line, sizeof line, maps) != NULL)
+    while (!is_found && read_line(line, sizeof line, maps))
         is_found = parse_mapping(line, &vdso) && strcmp(vdso.name, "[vdso]") == 0;
     fclose(maps);
     const int memory = is_found ? open_memory(tid) : -1;

@@ -8,3 +8,7 @@ bool parse_mapping(const char *line, struct mapping *mapping) {
     return sscanf(line, "%lx-%lx %7s %*s %*s %lu %255s", &mapping->start, &mapping->end, mapping->permissions,
                   &mapping->inode, mapping->name) >= 4;
 }
+
+bool is_anonymous_mapping(const struct mapping *mapping) {
+    return mapping->inode == 0 && (mapping->name[0] == '\0' || mapping->name[0] == '[');
+}

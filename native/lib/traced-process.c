@@ -8,6 +8,7 @@
 #include "lib/errors.h"
 #include "lib/mappings.h"
 #include "lib/proc.h"
+#include "lib/read-line.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -307,7 +308,7 @@ static bool patch_first_mapping(int memory, pid_t pid, mapping_filter *filter, c
     snprintf(path, sizeof path, "/proc/%d/maps", pid);
     FILE *maps = fopen(path, "re");
     if (maps == NULL) return false;
-    while (!done && fgets(line, sizeof line, maps) != NULL) {
+    while (!done && read_line(line, sizeof line, maps)) {
         if (!parse_mapping(line, &mapping) || !filter(&mapping) || mapping.end - mapping.start < size)
             continue;
         done = patch_memory(memory, mapping.start, size, data, patch);
@@ -331,24 +332,25 @@ static bool is_executable_code(const struct mapping *mapping) {
 
 /* Returns whether the mapping is private code without a backing file, which includes the vDSO. */
 static bool is_anonymous_code(const struct mapping *mapping) {
-    return mapping->permissions[2] == 'x' && mapping->permissions[3] == 'p' && mapping->inode == 0 &&
-           strcmp(mapping->name, "[vsyscall]") != 0;
+    return mapping->permissions[2] == 'x' && mapping->permissions[3] == 'p' &&
+           is_anonymous_mapping(mapping) && strcmp(mapping->name, "[vsyscall]") != 0;
+}
+
+/*
+ * The data of a patch names the program to execute, so the data must never be in a mapping of a file. The
+ * file's owner could replace even a private page, by truncating and rewriting the file.
+ */
+static bool is_anonymous_data(const struct mapping *mapping) {
+    return strncmp(mapping->permissions, "rw", 2) == 0 && mapping->permissions[3] == 'p' &&
+           is_anonymous_mapping(mapping);
 }
 
 static bool is_stack(const struct mapping *mapping) {
-    return strcmp(mapping->permissions, "rw-p") == 0 && strcmp(mapping->name, "[stack]") == 0;
+    return is_anonymous_data(mapping) && strcmp(mapping->name, "[stack]") == 0;
 }
 
 static bool is_heap(const struct mapping *mapping) {
-    return strcmp(mapping->permissions, "rw-p") == 0 && strcmp(mapping->name, "[heap]") == 0;
-}
-
-static bool is_anonymous(const struct mapping *mapping) {
-    return strcmp(mapping->permissions, "rw-p") == 0 && mapping->inode == 0 && mapping->name[0] != '[';
-}
-
-static bool is_writable(const struct mapping *mapping) {
-    return strncmp(mapping->permissions, "rw", 2) == 0 && mapping->permissions[3] == 'p';
+    return is_anonymous_data(mapping) && strcmp(mapping->name, "[heap]") == 0;
 }
 
 bool patch_code(int memory, pid_t pid, const unsigned char *code, size_t size, struct memory_patch *patch) {
@@ -360,10 +362,10 @@ bool patch_code(int memory, pid_t pid, const unsigned char *code, size_t size, s
 }
 
 bool reserve_data_patch(int memory, pid_t pid, size_t size, struct memory_patch *patch) {
-    static mapping_filter *const preferred[] = {is_stack, is_heap, is_anonymous, is_writable};
+    static mapping_filter *const preferred[] = {is_stack, is_heap, is_anonymous_data};
     for (size_t i = 0; i < sizeof preferred / sizeof *preferred; i++)
         if (patch_first_mapping(memory, pid, preferred[i], NULL, size, patch)) return true;
-    return fail("process %d has no writable mapping of at least %zu bytes", pid, size);
+    return fail("process %d has no anonymous writable mapping of at least %zu bytes", pid, size);
 }
 
 bool write_patch(int memory, const struct memory_patch *patch, const void *data) {

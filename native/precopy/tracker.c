@@ -10,6 +10,7 @@
 #include "lib/linux-calls.h"
 #include "lib/mappings.h"
 #include "lib/page-flags.h"
+#include "lib/read-line.h"
 #include "lib/short-transfers.h"
 #include "lib/traced-process.h"
 
@@ -204,7 +205,7 @@ static bool find_stub_address(struct seized_thread *seized, size_t size) {
     struct mapping mapping;
     snprintf(path, sizeof path, "/proc/%d/maps", seized->pid);
     FILE *maps = fopen(path, "re");
-    while (maps != NULL && seized->code == 0 && fgets(line, sizeof line, maps) != NULL)
+    while (maps != NULL && seized->code == 0 && read_line(line, sizeof line, maps))
         if (parse_mapping(line, &mapping) && mapping.inode != 0 && strcmp(mapping.permissions, "r-xp") == 0)
             seized->code = find_padding(seized->memory, &mapping, size);
     if (maps != NULL) fclose(maps);

@@ -8,6 +8,7 @@
 #include "cluster-proc/fuse-mount.h"
 #include "lib/errors.h"
 #include "lib/exempt-mounts.h"
+#include "lib/read-line.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -127,7 +128,7 @@ static unsigned count_processors(void) {
     unsigned count = 0;
     FILE *stat = fopen("/proc/stat", "re");
     if (stat == NULL) return 0;
-    while (fgets(line, sizeof line, stat) != NULL) count += strncmp(line, "cpu", 3) == 0 && line[3] != ' ';
+    while (read_line(line, sizeof line, stat)) count += strncmp(line, "cpu", 3) == 0 && line[3] != ' ';
     fclose(stat);
     return count;
 }

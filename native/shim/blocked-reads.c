@@ -9,6 +9,7 @@
 #include "shim/blocked-reads.h"
 
 #include "lib/proc.h"
+#include "lib/read-line.h"
 #include "lib/text-files.h"
 
 #include <dirent.h>
@@ -78,7 +79,7 @@ bool epoll_has(const struct thread *thread, int epoll, const struct input_object
     snprintf(path, sizeof path, "/proc/%d/task/%d/fdinfo/%d", thread->process, thread->id, epoll);
     FILE *entries = fopen(path, "re");
     if (entries == NULL) return false;
-    while (!found && fgets(line, sizeof line, entries) != NULL) {
+    while (!found && read_line(line, sizeof line, entries)) {
         int fd;
         unsigned events, device;
         unsigned long inode;

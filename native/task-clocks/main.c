@@ -7,6 +7,7 @@
  */
 #include "lib/control.h"
 #include "lib/errors.h"
+#include "lib/read-line.h"
 
 #include <pthread.h>
 #include <sched.h>
@@ -22,7 +23,7 @@ static void *read_task_clock(void *result) {
     bool is_found = false;
     FILE *file = fopen("/proc/thread-self/sched", "re");
     if (file == NULL) return NULL;
-    while (!is_found && fgets(line, sizeof line, file) != NULL)
+    while (!is_found && read_line(line, sizeof line, file))
         is_found = sscanf(line, "se.exec_start : %lf", &clock->clock_ms) == 1;
     fclose(file);
     clock->cpu = (uint32_t)sched_getcpu();

@@ -9,6 +9,7 @@
 #include "lib/clock.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
+#include "lib/read-line.h"
 #include "lib/root-socket.h"
 #include "lib/sandbox.h"
 #include "lib/text-files.h"
@@ -71,7 +72,7 @@ static void read_ipv4_groups(void) {
     unsigned device = 0, group;
     char line[256];
     FILE *file = fopen("/proc/net/igmp", "re");
-    while (file != NULL && fgets(line, sizeof line, file) != NULL) {
+    while (file != NULL && read_line(line, sizeof line, file)) {
         if (line[0] != '\t') {
             sscanf(line, "%u", &device);
         } else if (sscanf(line, "%x", &group) == 1) {
@@ -89,7 +90,7 @@ static void read_ipv6_groups(void) {
     unsigned device;
     char line[256], group[33];
     FILE *file = fopen("/proc/net/igmp6", "re");
-    while (file != NULL && fgets(line, sizeof line, file) != NULL)
+    while (file != NULL && read_line(line, sizeof line, file))
         if (sscanf(line, "%u %*s %32s", &device, group) == 2 &&
             parse_hex(group, address->s6_addr, sizeof address->s6_addr))
             add_multicast_group(device, &socket_address);

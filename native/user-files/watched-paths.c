@@ -6,6 +6,7 @@
 #include "lib/clock.h"
 #include "lib/homefs-path.h"
 #include "lib/process-handle.h"
+#include "lib/read-line.h"
 #include "lib/text-files.h"
 #include "user-files/user-files.h"
 
@@ -136,7 +137,7 @@ static void print_watches(const WatchesQuery *query) {
         (query->homefs_user != NULL && !become_user(query->homefs_user)))
         return;
     const long long deadline_ms = now_ms() + MAX_DURATION_MS;
-    for (int count = 0; fgets(line, sizeof line, info) != NULL; count++) {
+    for (int count = 0; read_line(line, sizeof line, info); count++) {
         line[strcspn(line, "\n")] = '\0';
         if (!parse_watch(line, &watch)) continue;
         print_watch(query, root, &watch);

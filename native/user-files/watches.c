@@ -3,6 +3,7 @@
  * fdinfo has one line per watch, and so can have any size. The agent gets only a summary of bounded size.
  */
 #include "lib/process-handle.h"
+#include "lib/read-line.h"
 #include "user-files/user-files.h"
 
 #include <fcntl.h>
@@ -30,7 +31,7 @@ size_t list_watched_devices(const struct process_handle *process, const char *in
     size_t count = 0;
     FILE *info = open_info(process, info_path);
     if (info == NULL) return 0;
-    while (count < MAX_WATCHED && fgets(line, sizeof line, info) != NULL) {
+    while (count < MAX_WATCHED && read_line(line, sizeof line, info)) {
         if (sscanf(line, "inotify wd:%*x ino:%*x sdev:%" SCNx64, &devices[count]) != 1) continue;
         size_t first = 0;
         while (devices[first] != devices[count]) first++;
@@ -42,7 +43,7 @@ size_t list_watched_devices(const struct process_handle *process, const char *in
 
 static bool read_epoll_target(FILE *info, struct epoll_target *target) {
     char line[LINE_BYTES];
-    while (fgets(line, sizeof line, info) != NULL)
+    while (read_line(line, sizeof line, info))
         if (sscanf(line, "tfd: %d events: %*x data: %*x pos:%*d ino:%" SCNx64, &target->number,
                    &target->inode) == 2)
             return true;

@@ -283,6 +283,35 @@ test('krg-inject puts its code into the executed file, and into no library', asy
   expect([...code].filter(([, , size]) => size !== '0').map(([, path]) => path)).toEqual([loader]);
 });
 
+// The owner of a mapped file could replace the path that the injected code executes. A line of /proc/PID/maps has
+// no length limit, so that owner can put a forged line at any column where a reader's buffer might end.
+test('krg-inject puts no data into a mapped file whose long path contains a line of a stack', async () => {
+  const script = `import ctypes, mmap, os, sys
+top = os.open(sys.argv[1], os.O_PATH); file = os.open('data', os.O_RDWR | os.O_CREAT, dir_fd=top)
+os.ftruncate(file, 1 << 16); data = mmap.mmap(file, 0, mmap.MAP_PRIVATE)
+start = ctypes.addressof(ctypes.c_char.from_buffer(data)); os.fchdir(top)
+def descend(name): os.mkdir(name); os.chdir(name); return 1 + len(name)
+column = next(line for line in open('/proc/self/maps') if line.startswith(f'{start:x}')).rindex('/')
+for size in (4096, 4608, 8192):
+    while (gap := size - 2 - column) > 0: column += descend('x' * (gap - 1 if gap < 250 else 200))
+    column += descend(f'{start:x}-{start + len(data):x} rw-p 0 0 0 [stack] x')
+os.rename('data', 'data', src_dir_fd=top); print(f'{start:x}', end='', flush=True); input()`;
+  const directory = mkdtempSync(join(scratch.path, 'deep-'));
+  victim.kill('SIGKILL');
+  victim = spawn('/usr/bin/python3', ['-c', script, directory]);
+  const [start] = (await once(victim.stdout as NodeJS.ReadableStream, 'data')) as [Buffer];
+  const pid = victim.pid ?? 0;
+  const { stderr } = spawnSync(join(native, 'krg-inject'), [
+    ...['--pid', String(pid), '--procs', join(new Cgroups().pathOf(pid) ?? '', 'cgroup.procs')],
+    ...['--exec', '/missing', '--', 'missing'],
+  ]);
+  const smaps = readFileSync(`/proc/${pid}/smaps`, 'utf8');
+  execFileSync('rm', ['-r', directory]); // Node.js cannot remove so long a path
+  expect(String(stderr)).toContain('cannot execute /missing');
+  // The rollback would leave a private copy of a patched page.
+  expect(new RegExp(`^${String(start)}-[^]*?^Anonymous: +(\\d+)`, 'm').exec(smaps)?.[1]).toBe('0');
+});
+
 // A process can delay the check for Landlock, and can choose which of the two files CRIU opens.
 test.each(['fd/3', 'map_files/1000-2000'])(
   "a user's CRIU does not open %s for its parasite code before the check for Landlock",

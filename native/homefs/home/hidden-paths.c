@@ -8,6 +8,7 @@
 #include "homefs/home/proc-path.h"
 #include "homefs/home/special-files.h"
 #include "lib/clock.h"
+#include "lib/read-line.h"
 #include "lib/supervisor.h"
 
 #include <errno.h>
@@ -134,7 +135,7 @@ bool is_session_socket(int directory, const char *name) {
     FILE *sockets = fopen("self/net/unix", "re");
     if (sockets == NULL) return true;
     bool is_bound = false;
-    while (!is_bound && fgets(line, sizeof line, sockets) != NULL) {
+    while (!is_bound && read_line(line, sizeof line, sockets)) {
         int start = 0; /* of the last column, the socket's address */
         sscanf(line, "%*x: %*x %*x %*x %*x %*x %*u %n", &start);
         is_bound = start > 0 && strcmp(line + start, path) == 0;

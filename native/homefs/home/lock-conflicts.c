@@ -4,6 +4,8 @@
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
 
+#include "lib/read-line.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -52,7 +54,7 @@ static bool find_local_request(pid_t pid, struct wanted_lock *wanted) {
     int waiter;
     FILE *locks = pid > 0 ? fopen("locks", "re") : NULL;
     *wanted = (struct wanted_lock){0};
-    while (locks != NULL && wanted->node == 0 && fgets(line, sizeof line, locks) != NULL) {
+    while (locks != NULL && wanted->node == 0 && read_line(line, sizeof line, locks)) {
         if (sscanf(line, "%*d: -> POSIX %*s %15s %d %x:%x:%lu %lld %23s", type, &waiter, &major, &minor,
                    &inode, &start, end) != 7 ||
             waiter != pid)

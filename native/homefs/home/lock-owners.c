@@ -10,6 +10,7 @@
 #include "homefs/home/mapped-files.h"
 #include "homefs/home/proc-path.h"
 #include "lib/control.h"
+#include "lib/read-line.h"
 #include "lib/supervisor.h"
 #include "lib/text-files.h"
 
@@ -131,7 +132,7 @@ static int count_locks(int fd) {
     snprintf(line, sizeof line, "self/fdinfo/%d", fd);
     FILE *info = fopen(line, "re");
     if (info == NULL) return -1;
-    while (fgets(line, sizeof line, info) != NULL) count += strncmp(line, "lock:", 5) == 0;
+    while (read_line(line, sizeof line, info)) count += strncmp(line, "lock:", 5) == 0;
     if (ferror(info)) count = -1;
     fclose(info);
     return count;

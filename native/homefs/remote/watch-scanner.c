@@ -5,6 +5,7 @@
 #include "homefs/syscalls.h"
 #include "lib/daemon.h"
 #include "lib/privileges.h"
+#include "lib/read-line.h"
 #include "lib/supervisor.h"
 #include "lib/text-files.h"
 
@@ -51,7 +52,7 @@ static void scan_descriptor(const char *path) {
     FILE *info = fopen(path, "re");
     if (info == NULL) return;
     /* The watches follow a few common lines. The list of an epoll instance can be very long. */
-    for (int others = 0; others < 8 && fgets(line, sizeof line, info) != NULL;)
+    for (int others = 0; others < 8 && read_line(line, sizeof line, info);)
         if (strncmp(line, "inotify ", 8) == 0 || strncmp(line, "fanotify ", 9) == 0) add_watch(line);
         else others++;
     fclose(info);

@@ -5,6 +5,7 @@
 #include "netproxy/home/address-filter.h"
 
 #include "lib/errors.h"
+#include "lib/read-line.h"
 #include "lib/sock-diag.h"
 #include "netproxy/sockets.h"
 
@@ -25,7 +26,7 @@ static void read_name_servers(void) {
     char line[256], text[64];
     FILE *file = fopen("/etc/resolv.conf", "re");
     if (file == NULL) return;
-    while (name_server_count < MAX_NAME_SERVERS && fgets(line, sizeof line, file) != NULL) {
+    while (name_server_count < MAX_NAME_SERVERS && read_line(line, sizeof line, file)) {
         if (sscanf(line, "nameserver %63s", text) != 1) continue;
         struct address server = {.family = strchr(text, ':') == NULL ? 4 : 6, .port = htons(DNS_PORT)};
         if (inet_pton(family_of(&server), text, server.bytes) == 1)
