@@ -285,6 +285,11 @@ file = os.open('file', os.O_RDONLY | os.O_CREAT)`;
     expect([isComplete, maps.length]).toEqual([false, 0]);
   });
 
+  test('the mappings of one process count as incomplete if they exceed the size limit', async () => {
+    const pid = await start(MAPPINGS.replace('range(250)', 'range(6000)'));
+    expect((await readMaps(files, entriesOf(pid, 2003), { kind: 'root' }, Infinity)).isComplete).toBe(false);
+  });
+
   test("`krgadm why` does not parse a guest's many mappings", async () => {
     const tree = entriesOf(await start(MAPPINGS), 2004, 2);
     const requests = Object.assign(Object.create(SchedulerRequests.prototype) as object, {

@@ -11,6 +11,7 @@ import {
   issueNodeCertificate,
   createSigningRequest,
 } from '../../../../../agent/cluster/rpc/certificates';
+import { isValidOwner } from '../../../../../agent/cluster/rpc/member-names';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
 import { signRenewal } from '../../../../../agent/cluster/membership/renewal-signature';
 import { parseToken } from '../../../../../agent/cluster/membership/token-format';
@@ -133,6 +134,17 @@ test.each([
   const token = createToken(authority, 1);
   expect(await admitMachine(authority, token, 0, overrides)).toMatch(expectedMessage);
   expect(await admitMachine(authority, token, 1)).toBe(2);
+});
+
+test("certifies an owner's names up to the length that a token allows", async () => {
+  const owner = { uid: 1000, gid: 100, userName: 'a'.repeat(89), groupName: 'users' };
+  expect([owner, { ...owner, groupName: 'users1' }].map(isValidOwner)).toEqual([true, false]);
+  const { authority, roster } = startAuthority();
+  const created = authority.tokens.create(1, 0, now.getTime(), owner);
+  await admitMachine(authority, parseToken(created.ok ? created.value : '')?.id ?? '', 0, {
+    isRootless: true,
+  });
+  expect(roster.nodes).toMatchObject([{ owner }]);
 });
 
 test('admits only rootless agents with a user token, and keeps that role on renewal', async () => {
