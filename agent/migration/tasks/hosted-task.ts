@@ -29,11 +29,14 @@ const MAX_STARTUP_ERROR_CHARS = 500;
 /** Who wants no more output: the home node, the connection to the home node, or the user's budget of time. */
 type PauseReason = 'home' | 'line' | 'budget';
 
-/** This node's cache of bundled task programs, by SHA-256 hash. */
+/** Identifies a bundle by its user and its SHA-256 hash, so that a hash gives no access to another user's code. */
+export type BundleKey = Pick<TaskStart__Output, 'uid' | 'hash'>;
+
+/** This node's cache of bundled task programs. */
 export interface BundleCache {
-  get(hash: string): Buffer | undefined;
-  /** Returns false if `code` does not match `hash`. */
-  store(hash: string, code: Buffer): boolean;
+  get(key: BundleKey): Buffer | undefined;
+  /** Returns false if `code` does not match the key's hash. */
+  store(key: BundleKey, code: Buffer): boolean;
 }
 
 /** A task's resource usage on this node. */
@@ -169,7 +172,7 @@ export class HostedTask {
       });
     this.start = start;
     this.runner = this.spawnRunner(start);
-    const code = this.bundles.get(start.hash);
+    const code = this.bundles.get(start);
     if (code === undefined) this.send({ kind: 'code' });
     else this.load(start, code);
   }
@@ -179,7 +182,7 @@ export class HostedTask {
   }
 
   private receiveBundle(code: Buffer): void {
-    if (this.start !== undefined && this.bundles.store(this.start.hash, code)) this.load(this.start, code);
+    if (this.start !== undefined && this.bundles.store(this.start, code)) this.load(this.start, code);
     else this.sendRefusal(refuse('task-bundle-mismatch').error);
   }
 

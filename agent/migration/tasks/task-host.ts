@@ -19,7 +19,7 @@ import {
   estimateMigrationCostMs,
 } from '../../../scheduler/load/migration-cost';
 import type { ProcessSample } from '../../../scheduler/load/samples';
-import { HostedTask, type BundleCache, type RunningTask } from './hosted-task';
+import { HostedTask, type BundleCache, type BundleKey, type RunningTask } from './hosted-task';
 import { guardMessages } from '../../cluster/rpc/message-validation';
 import type { Owner } from '../../cluster/rpc/member-names';
 import { taskDenialReason } from '../../cluster/rpc/peer-authorization';
@@ -66,10 +66,10 @@ interface TaskHostEvents {
 export class TaskHost extends EventEmitter<TaskHostEvents> {
   private fixedMigrationCostMs = DEFAULT_FIXED_COST_MS;
   private readonly hosted = new Map<HostedTask, MessageHandler>();
-  private readonly bundlesByHash = new Map<string, Buffer>();
+  private readonly cachedBundles = new Map<string, Buffer>();
   private readonly bundles: BundleCache = {
-    get: (hash) => this.bundlesByHash.get(hash),
-    store: (hash, code) => this.storeBundle(hash, code),
+    get: ({ uid, hash }) => this.cachedBundles.get(`${uid}:${hash}`),
+    store: (key, code) => this.storeBundle(key, code),
   };
 
   /** @param runAsCommand undefined for a rootless agent, whose tasks run with the agent's credentials */
@@ -163,14 +163,14 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     return this.hosted.size;
   }
 
-  private storeBundle(hash: string, code: Buffer): boolean {
+  private storeBundle({ uid, hash }: BundleKey, code: Buffer): boolean {
     if (createHash('sha256').update(code).digest('hex') !== hash) return false;
-    this.bundlesByHash.set(hash, code);
-    let bytes = [...this.bundlesByHash.values()].reduce((sum, { length }) => sum + length, 0);
-    for (const [oldest, { length }] of this.bundlesByHash) {
-      if (bytes <= MAX_BUNDLE_CACHE_BYTES && this.bundlesByHash.size <= MAX_CACHED_BUNDLES) break;
+    this.cachedBundles.set(`${uid}:${hash}`, code);
+    let bytes = [...this.cachedBundles.values()].reduce((sum, { length }) => sum + length, 0);
+    for (const [oldest, { length }] of this.cachedBundles) {
+      if (bytes <= MAX_BUNDLE_CACHE_BYTES && this.cachedBundles.size <= MAX_CACHED_BUNDLES) break;
       bytes -= length;
-      this.bundlesByHash.delete(oldest);
+      this.cachedBundles.delete(oldest);
     }
     return true;
   }
