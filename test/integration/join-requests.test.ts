@@ -72,7 +72,7 @@ beforeAll(async () => {
     log: { warn: () => undefined },
   } as unknown as ClusterContext;
   authority = new Authority(agent, roster, join(directory, 'key.pem'));
-  joinRequests = new JoinRequests(agent, authority, () => (rebootTime = sleep(MIN_REBOOT_MS)));
+  joinRequests = new JoinRequests(agent, authority, () => void (rebootTime = sleep(MIN_REBOOT_MS)));
   const tls = {
     ca: Buffer.from(caPem),
     cert: Buffer.from(ownKeys.certPem),

@@ -137,7 +137,7 @@ test.each([
 });
 
 test("certifies an owner's names up to the length that a token allows", async () => {
-  const owner = { uid: 1000, gid: 100, userName: 'a'.repeat(89), groupName: 'users' };
+  const owner = { uid: 1000, gid: 100, userName: 'a'.repeat(90), groupName: 'users' };
   expect([owner, { ...owner, groupName: 'users1' }].map(isValidOwner)).toEqual([true, false]);
   const { authority, roster } = startAuthority();
   const created = authority.tokens.create(1, 0, now.getTime(), owner);
