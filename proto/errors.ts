@@ -90,6 +90,7 @@ const TRANSIENT_CODES: ReadonlySet<RefusalCode> = new Set([
   'connect-in-progress',
   'connection-error-unread',
   'connection-not-accepted',
+  'descriptors-just-arrived',
   'directory-open',
   'directory-walk',
   'file-just-replaced',

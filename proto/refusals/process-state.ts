@@ -21,6 +21,19 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A socket was opened between the preflight and the freeze.',
     remedy: 'Retry the migration.',
   },
+  'descriptors-just-arrived': {
+    kind: 'busy',
+    message: () => 'a Unix socket of the process tree received descriptors or credentials during the dump',
+    summary: 'Another process sent descriptors or credentials after the preflight. They cannot migrate.',
+    remedy: 'Retry after the program has read the message.',
+  },
+  'socket-file-deleted': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `the file of the Unix socket ${path} has been deleted or replaced`,
+    summary: 'The restore of such a socket would rename and delete other files at its path.',
+    remedy: 'Retry after the program has closed the socket.',
+  },
   'file-just-replaced': {
     kind: 'busy',
     message: ({ path }: { path: string }) =>

@@ -13,7 +13,11 @@ import { unreadableGhostReason } from '../../platform/criu/image-ghosts';
 import { encodeWatchFlags } from '../../platform/criu/image-inotify';
 import { renamePipes } from '../../platform/criu/image-pipes';
 import { changeFileLocks, type ImageLock } from '../../platform/criu/image-locks';
-import { disconnectServices, clearAcceptedSocketNames } from '../../platform/criu/image-sockets';
+import {
+  clearAcceptedSocketNames,
+  deletedSocketReason,
+  disconnectServices,
+} from '../../platform/criu/image-sockets';
 import { clearForeignSessions, clearFileSizes, nameExternalFiles } from '../../platform/criu/images';
 import { clearLazyFlags } from '../../platform/criu/image-pagemaps';
 import {
@@ -208,6 +212,8 @@ async function readAllThreadCalls(threads: ReadonlyMap<number, ThreadWait>): Pro
 
 function dumpRefusal(pid: number, comm: string, error: string, confined: Refusal | undefined): Refusal {
   if (confined?.code === 'process-confined') return confined; // the dump ends at such a process
+  if (error.includes('recvmsg fail: error: Too many references'))
+    return cannotMigrate(pid, comm, refusal('descriptors-just-arrived')); // see preload/passed-descriptors.c
   // Only kcmp(2) reveals a shared address space, and the case is too rare to check for each migration.
   return error.startsWith("Can't make VM id")
     ? cannotMigrate(pid, comm, refusal('shared-address-space'))
@@ -232,8 +238,8 @@ async function imagesReason(
   user: FileUser | 'root',
   tids: Iterable<number>,
 ): Promise<Refusal | undefined> {
-  const incomplete = incompleteDumpRefusal(record.pid, directory);
-  if (incomplete !== undefined || user === 'root') return incomplete;
+  const reason = incompleteDumpRefusal(record.pid, directory) ?? deletedSocketReason(directory);
+  if (reason !== undefined || user === 'root') return reason;
   const timeSlice = new TimeSlice();
   for (const tid of tids) {
     await timeSlice.yieldIfExpired();

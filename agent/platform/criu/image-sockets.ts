@@ -3,6 +3,7 @@
 // peers that CRIU must not act on at restore.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { refusal, type Refusal } from '../../../proto/errors';
 import type { ChannelSocket, RawSocketOption } from '../wire/control';
 import {
   bytesIn,
@@ -11,6 +12,7 @@ import {
   changeImage,
   eachEntry,
   numberIn,
+  pathIn,
   withFields,
   readImage,
 } from './image-format';
@@ -69,6 +71,20 @@ export function withoutAcceptedNames(image: Buffer): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, UNIX_SOCKET, (socket) => (isAccepted(socket) ? withFields(socket, nameless) : socket)),
   );
+}
+
+/**
+ * Returns a refusal if a socket is bound to a file that has been deleted. CRIU would move the path's current file
+ * aside and back, and would follow another user's symbolic links meanwhile. The preflight cannot prevent this
+ * case, because the file can be deleted later. Call after `clearAcceptedSocketNames`.
+ */
+export function deletedSocketReason(directory: string): Refusal | undefined {
+  for (const { message } of eachEntry(readImage(join(directory, 'files.img')))) {
+    const socket = bytesIn(message, UNIX_SOCKET);
+    if (socket !== undefined && numberIn(socket, IS_DELETED) === 1)
+      return refusal('socket-file-deleted', { path: pathIn(socket, NAME).split('\0')[0] ?? '' });
+  }
+  return undefined;
 }
 
 /**
