@@ -17,11 +17,13 @@
  *
  * With --holder, krg-inject first creates a process that keeps the old memory alive for post-copy, and prints
  * that process's PID. The exit status is 1 after a rollback, 3 if the memory holder could not be created, or
- * 4 if the process no longer has only its owner's privileges.
+ * 4 if the process no longer has only its owner's privileges. A failure after the execve cannot be rolled
+ * back, and causes only a warning on standard error.
  */
 #include "inject/inject.h"
 
 #include "lib/cgroup-files.h"
+#include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/proc.h"
 #include "lib/text-files.h"
@@ -38,6 +40,7 @@
 #include <string.h>
 #include <sys/ptrace.h>
 #include <sys/syscall.h>
+#include <sys/time.h>
 #include <unistd.h>
 
 /*
@@ -47,6 +50,7 @@
 static const unsigned INJECT_TIMEOUT_S = 15;
 /* For a deputy that must be stopped. On an overloaded node, each of its ptrace stops waits for a CPU. */
 static const unsigned STARTUP_TIMEOUT_S = 5;
+static const long ALARM_REPEAT_US = 100000;
 enum { EXIT_NO_HOLDER = 3, EXIT_PRIVILEGED = 4 };
 
 /* Returns the entry NAME=VALUE of this process's environment. Exits if the variable is not set. */
@@ -281,18 +285,28 @@ static void on_alarm(int signal_number) {
     (void)signal_number;
 }
 
-/*
- * Detaches from the new deputy and gives the deputy the correct stop state. A deputy that must be stopped
- * first runs until its first ppoll(2), because a stopped deputy could not even start listening for the agent.
- */
+/* Runs a deputy that must be stopped until its first ppoll(2). A stopped deputy could not start listening. */
+static void wait_until_listening(struct injection *injection) {
+    const long long deadline_ms = now_ms() + STARTUP_TIMEOUT_S * 1000LL;
+    /* The alarm repeats, because an alarm that arrives just before a wait does not interrupt that wait. */
+    const struct itimerval alarms = {.it_value.tv_sec = STARTUP_TIMEOUT_S,
+                                     .it_interval.tv_usec = ALARM_REPEAT_US};
+    setitimer(ITIMER_REAL, &alarms, NULL);
+    clear_failure();
+    const bool is_listening = run_until_ppoll(&injection->tracee, deadline_ms, &injection->stop_pending);
+    alarm(INJECT_TIMEOUT_S); /* replaces the repeating alarm */
+    if (!is_listening)
+        warn("%s; the agent cannot connect to the deputy while the deputy is stopped", failure());
+}
+
+/* Detaches from the new deputy and gives the deputy the correct stop state. */
 static void release_deputy(struct injection *injection) {
     if (injection->wake) {
         /* The deputy discards this signal. In the thread's own queue, it does not merge with a user's
          * SIGCONT. */
         syscall(SYS_tgkill, injection->options.pid, injection->options.pid, SIGCONT);
     } else if (injection->stop_pending || injection->tracee.stopped) {
-        alarm(STARTUP_TIMEOUT_S);
-        run_until_ppoll(&injection->tracee, &injection->stop_pending);
+        wait_until_listening(injection);
         if (injection->stop_pending && !is_signal_pending(injection->options.pid, SIGCONT))
             kill(injection->options.pid, SIGSTOP);
     } else if (injection->options.was_stopped && !is_signal_pending(injection->options.pid, SIGTSTP)) {

@@ -5,6 +5,7 @@
  */
 #include "lib/traced-process.h"
 
+#include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/mappings.h"
 #include "lib/proc.h"
@@ -30,11 +31,6 @@
 static const long TRACE_OPTIONS = PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
 static const uint64_t ALL_SIGNALS = ~0ULL;
 static const unsigned long CODE_SEGMENT_64 = 0x33;
-/*
- * A generous limit on the ptrace stops in run_until_ppoll(). The deputy makes about fifty system calls before
- * it listens, and each call causes two stops.
- */
-static const int MAX_STARTUP_CALLS = 1000;
 
 static long trace(int request, pid_t tid, unsigned long address, const void *data) {
     return ptrace(request, tid, (void *)address, (void *)data);
@@ -242,16 +238,19 @@ enum outcome run_leader(const struct tracee *tracee, bool *stop_pending) {
     }
 }
 
-void run_until_ppoll(const struct tracee *tracee, bool *stop_pending) {
+bool run_until_ppoll(const struct tracee *tracee, long long deadline_ms, bool *stop_pending) {
     pid_t pid = tracee->pid;
-    int status;
-    for (int calls = 0; calls < MAX_STARTUP_CALLS; calls++) {
-        if (trace(PTRACE_SYSCALL, pid, 0, NULL) != 0 || waitpid(pid, &status, __WALL) != pid ||
-            !WIFSTOPPED(status))
-            return;
-        if (WSTOPSIG(status) == (SIGTRAP | 0x80) && is_in_syscall(pid, SYS_ppoll)) return;
+    /* SIGALRM does not bound this loop, because the signal can arrive between two waits. */
+    while (now_ms() < deadline_ms) {
+        int status;
+        if (trace(PTRACE_SYSCALL, pid, 0, NULL) != 0 || waitpid(pid, &status, __WALL) != pid)
+            return fail("process %d did not finish starting: %s", pid,
+                        errno == EINTR ? "timed out" : strerror(errno));
+        if (!WIFSTOPPED(status)) return fail("process %d exited while starting", pid);
+        if (WSTOPSIG(status) == (SIGTRAP | 0x80) && is_in_syscall(pid, SYS_ppoll)) return true;
         if (WSTOPSIG(status) == SIGSTOP && status >> 16 == 0) *stop_pending = true;
     }
+    return fail("process %d did not finish starting: timed out", pid);
 }
 
 bool restore_threads(const struct tracee *tracee) {

@@ -80,10 +80,13 @@ enum outcome run_leader(const struct tracee *tracee, bool *stop_pending);
 
 /*
  * Runs the leader, which has executed a new program, until it enters ppoll(2) and has therefore finished
- * initializing. Gives up silently after a bounded number of system calls. Afterwards the caller must
+ * initializing. Fails if the leader exits, or at `deadline_ms`, a now_ms() time. Afterwards the caller must
  * only detach, because control_thread() no longer recognizes the new program.
+ *
+ * The number of system calls has no limit. A deputy makes one call for each pending signal and each zombie
+ * child of the original process.
  */
-void run_until_ppoll(const struct tracee *tracee, bool *stop_pending);
+bool run_until_ppoll(const struct tracee *tracee, long long deadline_ms, bool *stop_pending);
 
 /*
  * Moves a thread from the entry of pause(2) into a PTRACE_INTERRUPT stop, like the initial stop, so that its

@@ -29,7 +29,7 @@ const MAX_ATTEMPTS = 3;
 /** The parts of the agent that are needed to run krg-inject. */
 type InjectorContext = Pick<
   AgentContext,
-  'guests' | 'cgroups' | 'nativeDirectory' | 'nativeSockets' | 'failpoints' | 'homeLocks'
+  'guests' | 'cgroups' | 'nativeDirectory' | 'nativeSockets' | 'failpoints' | 'homeLocks' | 'log'
 >;
 
 /**
@@ -183,19 +183,14 @@ async function runInjector(
     for (const path of transitCgroups) Cgroups.ensure(path);
     const paths = cgroupsToEnter(cgroups, transitCgroups, origin);
     const args = argumentsFor(agent, tree, process, paths, needsMemoryHolder);
-    const { stdout } = await execFile(program, [...rest, ...args], {
+    const { stdout, stderr } = await execFile(program, [...rest, ...args], {
       timeout: INJECT_TIMEOUT_MS,
       environment,
     });
-    const holderOuterPid = Number(stdout); // krg-inject prints the memory holder's PID, if there is a holder.
-    const memoryHolder = {
-      pid: process.pid,
-      outerPid: holderOuterPid,
-      startTicks: readStat(holderOuterPid)?.startTicks ?? 0,
-      uid: process.owner.uid,
-    };
-    if (holderOuterPid > 0)
-      frozen.update(tree, { memoryHolders: [...(record.memoryHolders ?? []), memoryHolder] });
+    // krg-inject prints the memory holder's PID, if there is a holder.
+    if (Number(stdout) > 0) recordMemoryHolder(frozen, tree, process, Number(stdout));
+    if (stderr !== '')
+      agent.log.warn({ pid: process.pid, warning: stderr.trim() }, 'the deputy did not start normally');
     return undefined;
   } catch (error) {
     return toInjectFailure(error);
@@ -206,6 +201,16 @@ async function runInjector(
       Cgroups.remove(path);
     }
   }
+}
+
+function recordMemoryHolder(
+  frozen: FrozenTrees,
+  tree: FrozenTree,
+  { pid, owner }: FrozenProcess,
+  outerPid: number,
+): void {
+  const holder = { pid, outerPid, startTicks: readStat(outerPid)?.startTicks ?? 0, uid: owner.uid };
+  frozen.update(tree, { memoryHolders: [...(tree.record.memoryHolders ?? []), holder] });
 }
 
 // The owner of a delegated cgroup can keep the origin from being recreated. The deputy then leaves the temporary

@@ -79,14 +79,14 @@ test('gives each deputy the channels of its own descriptors, and the name and ar
   ]);
 });
 
-test('records the memory holder of a process so that a restarted agent finds the holder', async () => {
+test("logs the injector's warning, and records the memory holder so that a restarted agent finds the holder", async () => {
   const scratch = mkdtempSync(join(tmpdir(), 'krg-inject-'));
   const original = spawn('sleep', ['60']);
   const outerPid = original.pid ?? 0;
   try {
     // The fake injector kills the original, and reports the test process as the memory holder. The fake waits
     // until the original is gone, because the agent injects again while the original still exists.
-    const injector = `#!/bin/sh\nkill -9 $2; while [ -e /proc/$2 ]; do sleep 0.01; done; echo ${process.pid}\n`;
+    const injector = `#!/bin/sh\nkill -9 $2; while [ -e /proc/$2 ]; do sleep 0.01; done; echo late >&2; echo ${process.pid}\n`;
     writeFileSync(join(scratch, 'injector'), injector, { mode: 0o755 });
     const cgroups = {
       path: (name: string) => join(scratch, name),
@@ -121,8 +121,16 @@ test('records the memory holder of a process so that a restarted agent finds the
     });
     const failpoints = { command: () => [join(scratch, 'injector')] };
     const nativeSockets = new NativeSockets(scratch, scratch);
-    const agent = { cgroups, nativeDirectory: scratch, nativeSockets, failpoints } as unknown as AgentContext;
+    const log = { warn: jest.fn() };
+    const agent = {
+      cgroups,
+      nativeDirectory: scratch,
+      nativeSockets,
+      failpoints,
+      log,
+    } as unknown as AgentContext;
     expect(await injectDeputies(agent, frozen, tree, true)).toBeUndefined();
+    expect(log.warn).toHaveBeenCalledWith({ pid: 7, warning: 'late' }, expect.any(String));
     const restarted = new FrozenTrees(paths, cgroups);
     restarted.adopt();
     const startTicks = readStat(process.pid)?.startTicks;
