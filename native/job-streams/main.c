@@ -9,20 +9,19 @@
  *   KRG_JOB_SOCKET=PATH krg-job-streams attach
  *
  * The first form runs COMMAND with new standard streams. KIND is tty, pipe, sock or none. COMMAND also
- * inherits descriptor 3, on which it reports to the agent. The second form connects the caller's streams to
- * the job until the job exits or the user types Ctrl-].
+ * inherits descriptor 3, on which both programs report to the agent (lib/restart-report.h). The second form
+ * connects the caller's streams to the job until the job exits or the user types Ctrl-].
  */
 #include "job-streams/job.h"
 
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
+#include "lib/restart-report.h"
 #include "lib/text-files.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -116,7 +115,7 @@ _Noreturn static void exec_command(char **command, const int child_ends[STREAM_C
         if (dup2(copies[i], i) != i) _exit(EXIT_REFUSED);
     signal(SIGPIPE, SIG_DFL);
     execv(*command, command);
-    dprintf(REPORT_FD, "%s: %s\n", *command, strerror(errno));
+    warn("cannot execute %s: %m", *command);
     _exit(EXIT_REFUSED);
 }
 
@@ -127,7 +126,7 @@ int main(int argc, char **argv) {
     if (argc == 2 && strcmp(argv[1], "attach") == 0) attach_to_job(getenv("KRG_JOB_SOCKET") ?: "");
     program_name = "krg-job-streams";
     read_plan(&plan, argc, argv);
-    error_fd = REPORT_FD;
+    start_restart_report(REPORT_FD);
     int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     for (int i = 0; i < STREAM_COUNT; i++) {
         bool is_tty = strcmp(plan.kinds[i], "tty") == 0;
@@ -146,6 +145,6 @@ int main(int argc, char **argv) {
     for (int i = 0; i < STREAM_COUNT; i++)
         if (child_ends[i] != slave && child_ends[i] != null_fd) close(child_ends[i]);
     if (slave >= 0) close(slave);
-    close(REPORT_FD);
+    close_restart_report();
     hold_streams(listener, plan.socket, holder_ends, child);
 }

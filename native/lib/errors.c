@@ -8,14 +8,14 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 const char *program_name = "krg";
-int error_fd = 2;
 void (*error_writer)(const char *message, bool is_fatal);
 
 void write_error_line(const char *message) {
     /* Print the line with one call, to limit interleaving with the output of other processes. */
-    dprintf(error_fd, "%s: %s\n", program_name, message);
+    dprintf(STDERR_FILENO, "%s: %s\n", program_name, message);
 }
 
 static void print_message(bool is_fatal, const char *format, va_list arguments) {

@@ -14,13 +14,7 @@ enum exit_code { EXIT_REFUSED = 1, EXIT_USAGE = 2 };
 /* The prefix of every message. Set by main(); the default is "krg". */
 extern const char *program_name;
 
-/*
- * The descriptor that receives messages. The default is standard error; a program changes this value if its
- * standard error belongs to another program.
- */
-extern int error_fd;
-
-/* Writes "program_name: message" to `error_fd`. */
+/* Writes "program_name: message" to standard error. */
 void write_error_line(const char *message);
 
 /* If set, die() and warn() call this function instead of write_error_line(). `is_fatal` is true for die(). */

@@ -19,6 +19,7 @@
 #include "lib/proc.h"
 #include "lib/process-handle.h"
 #include "lib/reset-socket.h"
+#include "lib/restart-report.h"
 #include "lib/root-opened-file.h"
 #include "lib/status-line.h"
 #include "lib/text-files.h"
@@ -225,7 +226,8 @@ static void enter_directory(const struct plan *plan) {
  */
 static void switch_to_program_user(const struct plan *plan) {
     if (!switch_to_user(plan->criu.user)) die(EXIT_REFUSED, "cannot switch to the user's credentials: %m");
-    error_writer = NULL; /* no longer needed, and the allowlists forbid the writer's system calls */
+    /* write_as_stream_owner() is no longer needed, and the allowlists forbid its system calls. */
+    if (plan->message->report_fd == 0) error_writer = NULL;
 }
 
 static const struct user_credentials *stream_owner;
@@ -263,11 +265,13 @@ static bool roll_back_as_user(const struct plan *plan) {
             die(EXIT_REFUSED, "cannot join %s: %m", caller->cgroup);
         switch_to_program_user(plan);
         confine_rollback();
-        _exit(roll_back_files(plan->message) ? 0 : EXIT_REFUSED);
+        if (roll_back_files(plan->message)) _exit(0);
+        report_rollback_obstacle(failure());
+        _exit(EXIT_REFUSED);
     }
     int status = -1;
     while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
-    if (status != 0) warn("no rollback: the rollback did not finish");
+    if (status != 0) report_rollback_obstacle("the rollback did not finish");
     return status == 0;
 }
 
@@ -402,8 +406,8 @@ static void mark_restored(const struct plan *plan) {
 
 static void begin_report(const struct plan *plan) {
     if (plan->message->report_fd == 0) return;
-    error_fd = plan->message->report_fd;
-    fcntl(error_fd, F_SETFD, FD_CLOEXEC);
+    start_restart_report(plan->message->report_fd);
+    fcntl(plan->message->report_fd, F_SETFD, FD_CLOEXEC);
 }
 
 /*
@@ -414,12 +418,11 @@ static void end_report(const struct plan *plan) {
     const struct timespec no_wait = {0};
     sigset_t sigpipe_set;
     if (plan->message->report_fd == 0) return;
-    dprintf(error_fd, "ok\n");
-    close(error_fd);
+    report_job_running();
+    close_restart_report();
     sigemptyset(&sigpipe_set);
     sigaddset(&sigpipe_set, SIGPIPE);
     while (sigtimedwait(&sigpipe_set, NULL, &no_wait) > 0) continue;
-    error_fd = STDERR_FILENO;
 }
 
 /* A job's parent never dies of the job's signal, so that krg-job-streams can tell when the parent was killed.

@@ -31,7 +31,7 @@ void open_checkpoint_copies(const RestartPlan *plan);
  * process. Overwritten contents are first saved in a backup next to the file, and each backup is reported.
  *
  * Changes no file if any file is locked, or if a file that needs a change is writable by other users or may
- * hold another process's work. Prints the reason and returns false unless the rollback is complete.
+ * hold another process's work. Returns false after fail() unless the rollback is complete.
  */
 bool roll_back_files(const RestartPlan *plan);
 

@@ -260,7 +260,5 @@ bool roll_back_files(const RestartPlan *plan) {
     bool is_prepared = truncate_files(plan, true) && prepare_rollback();
     for (struct file *file = files; !is_prepared && file < files + count; file++)
         if (file->backup_path != NULL) unlink(file->backup_path);
-    if (is_prepared && restore_contents() && truncate_files(plan, false)) return true;
-    warn("no rollback: %s", failure()); /* agent/checkpoint/jobs/auto-restart.ts looks for this prefix */
-    return false;
+    return is_prepared && restore_contents() && truncate_files(plan, false);
 }

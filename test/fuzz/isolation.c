@@ -194,13 +194,16 @@ UNSANITIZED void __wrap__exit(int status) {
     __real__exit(status);
 }
 
+static void discard_message(const char *message, bool is_fatal) {
+}
+
 int run_isolated(void (*play)(struct reader input), const uint8_t *data, size_t size) {
     struct pollfd before[LOW_DESCRIPTORS];
     if (initial_data == NULL) prepare();
     for (int fd = 0; fd < LOW_DESCRIPTORS; fd++) before[fd] = (struct pollfd){.fd = fd};
     poll(before, LOW_DESCRIPTORS, 0);
     mode_t mask = umask(0);
-    error_fd = -1;
+    error_writer = discard_message;
     enter_jail();
     if (setjmp(input_end) == 0) play(make_reader(data, size));
     for (int fd = 0; fd < LOW_DESCRIPTORS; fd++)

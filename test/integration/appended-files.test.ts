@@ -28,6 +28,7 @@ import {
   findAppendedFilesRemote,
   type AppendedFile,
 } from '../../agent/checkpoint/jobs/appended-files';
+import { printReply } from '../helpers/fake-helper';
 import { restartJob } from '../../agent/checkpoint/jobs/auto-restart';
 import { collectJobFileNames, JobFileSnapshotter } from '../../agent/checkpoint/read-write-files';
 import { CheckpointSource } from '../../agent/migration/home/checkpoint-source';
@@ -205,7 +206,7 @@ describe('a restart after the home node has failed', () => {
 
   /** Returns the truncations that krg-restart is given, or else the notes for the user, or the refusal. */
   async function restart(appended: readonly AppendedFile[], keepsFiles = false): Promise<unknown> {
-    const holder = '#!/bin/sh\necho ok >&3\n';
+    const holder = `#!/bin/sh\n${printReply('RestartEvent', { isRunning: true })} >&3\n`;
     writeFileSync(tempPath('krg-job-streams'), holder, { mode: 0o755 });
     const agent = { config: { paths: { run: tempDir } }, nativeDirectory: tempDir, files, table };
     const result = await restartJob(

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import {
   isRestartInProgress,
   makeJobsRunDirectory,
@@ -17,6 +17,7 @@ import { Jobs, openJobStore } from '../../agent/checkpoint/jobs/jobs';
 import { UptimeHistory } from '../../agent/checkpoint/jobs/uptime-history';
 import { setProgramStarter } from '../../agent/platform/linux/child-process';
 import { startedMs } from '../../agent/platform/linux/proc/clocks';
+import { decodeReplies } from '../../agent/platform/linux/helper-calls';
 import { listPids, readStat } from '../../agent/platform/linux/proc/proc';
 import { readBootId } from '../../agent/platform/linux/proc/machine';
 import { eventually } from '../helpers/eventually';
@@ -251,6 +252,16 @@ test('reports unread output that does not fit into the streams of the restarted 
   };
   await once(startHolder('none,pipe,none', 'head -c 1000000 /dev/zero; echo >&3').stdio[3] as never, 'data');
   // A terminal buffers much less than a pipe.
-  const report = await text(startHolder('none,tty,none', 'true').stdio[3] as Readable);
-  expect(report).toMatch(/\d+ bytes of the previous run's unread output did not fit/);
+  const report = await buffer(startHolder('none,tty,none', 'true').stdio[3] as Readable);
+  expect(decodeReplies('RestartEvent', report)).toEqual([
+    { note: expect.stringMatching(/^\d+ bytes of the previous run's unread output did not fit/) },
+  ]);
 }, 60_000);
+
+test('reports a command that cannot be executed', () => {
+  const args = [...holderOptions(join(scratch.path, 'socket'), 'none,none,none'), '/missing'];
+  const { output } = spawnSync(HOLDER, args, { stdio: ['ignore', 'ignore', 'ignore', 'pipe'] });
+  expect(decodeReplies('RestartEvent', output[3] as Buffer)).toEqual([
+    { note: 'cannot execute /missing: No such file or directory' },
+  ]);
+});

@@ -7,13 +7,14 @@ import { restartJob } from '../../agent/checkpoint/jobs/auto-restart';
 import { grantStreamAccess } from '../../agent/checkpoint/jobs/stream-access';
 import { ok } from '../../proto';
 import { eventually } from '../helpers/eventually';
+import { printReply } from '../helpers/fake-helper';
 import { scratchDirectory } from '../helpers/scratch';
 
 const PID = 4_194_304; // above every pid_max
 const [ANNA, MALLORY, BOB] = [51_101, 51_102, 51_103];
 const HOLDER = join(__dirname, '../../native/build/krg-job-streams');
 // Stands in for krg-restart and the job. The last argument is the job's output.
-const RESTART = '#!/bin/sh\nfor output; do :; done\necho "$output"\necho ok >&3\n';
+const RESTART = `#!/bin/sh\nfor output; do :; done\necho "$output"\n${printReply('RestartEvent', { isRunning: true })} >&3\n`;
 
 jest.mock('../../agent/checkpoint/jobs/accounts', () => ({
   revalidateCredentials: (_directory: string, user: unknown) => Promise.resolve({ ok: true, value: user }),

@@ -3,7 +3,7 @@
 // helper krg-job-streams holds the job's standard streams until somebody runs `krgadm attach`.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readlinkSync } from 'node:fs';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import type { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,9 +17,11 @@ import type { Restarts } from '../restarts';
 import type { StoredCheckpoint, Manifest } from '../store';
 import { readFileSnapshot } from '../read-write-files';
 import { spawn } from '../../platform/linux/child-process';
+import { decodeReplies } from '../../platform/linux/helper-calls';
 import { attempt, readStat } from '../../platform/linux/proc/proc';
 import { isRootHelperWith } from '../../platform/linux/proc/process-ref';
 import { restartArguments, type RestartCommand } from '../../platform/native/restart-arguments';
+import type { RestartEvent } from '../../platform/wire/control';
 import type { AgentContext } from '../../context';
 import { revalidateCredentials } from './accounts';
 import {
@@ -32,15 +34,13 @@ import {
 import { findLostOutput, prepareFileRollback } from './file-rollback';
 import type { JobRecord } from './job-store';
 
-const REPORT_FD = 3; // the descriptor on which krg-restart reports the outcome
+const REPORT_FD = 3; // the descriptor of the report (native/lib/restart-report.h)
 const STREAM_HOLDER_PROGRAM = 'krg-job-streams';
 const RESTART_PROGRAM = 'krg-restart';
 const RESTART_TIMEOUT_MS = 600_000; // a file system may be mounted late during boot
 const ID_HASH_DIGITS = 12; // a whole job ID could exceed the 107 bytes of a socket's path
 const STANDARD_STREAMS = [0, 1, 2] as const;
 const STREAM_NAMES = ['stdin', 'stdout', 'stderr'] as const;
-const OBSTACLE_PATTERN = /^restart: no rollback: (.*)$/m; // native/restart/roll-back-files.c
-const SUCCESS_PATTERN = /(?:^|\n)ok\n$/;
 
 /** Information about a job's files that is not stored in the checkpoint. */
 export interface JobFiles {
@@ -159,27 +159,26 @@ export async function restartJob(
       ? spawnRestart(agent, job.id, manifest, { ...plan, ...rollback })
       : { obstacle };
   });
-  if (typeof report === 'object') {
+  if (report === undefined) return refuse('job-restart-stalled');
+  if (!Array.isArray(report)) {
     await removeCopy(images);
     return 'obstacle' in report ? refuse('job-files-not-rolled-back', { pid, ...report }) : refused(report);
   }
-  if (report === undefined) return refuse('job-restart-stalled');
   // `images` is a temporary copy. krg-restart normally removes the copy, but may not have run.
-  if (!SUCCESS_PATTERN.test(report)) await removeCopy(images);
-  return parseReport(report, pid, keepsFiles);
+  const outcome = summarizeReport(report, pid, keepsFiles);
+  if (!outcome.ok) await removeCopy(images);
+  return outcome;
 }
 
-function parseReport(report: string, pid: number, keepsFiles: boolean): Result<string> {
-  const obstacle = SUCCESS_PATTERN.test(report) ? undefined : OBSTACLE_PATTERN.exec(report)?.[1];
+function summarizeReport(report: readonly RestartEvent[], pid: number, keepsFiles: boolean): Result<string> {
+  const notes = report.flatMap(({ note }) => note?.trim().split('\n') ?? []);
+  if (report.some(({ isRunning }) => isRunning === true))
+    return ok([...notes, ...(keepsFiles ? ['no file was rolled back'] : [])].join('; '));
+  const [obstacle] = report.flatMap(({ rollbackObstacle }) => rollbackObstacle ?? []);
   if (obstacle !== undefined) return refuse('job-files-not-rolled-back', { pid, obstacle });
-  const reportText = report
-    .replace(SUCCESS_PATTERN, '')
-    .trim()
-    .replaceAll(/^restart: /gm, '')
-    .replaceAll('\n', '; ');
-  if (!SUCCESS_PATTERN.test(report))
-    return refuse('job-restart-failed', { error: reportText || `process ${pid} exited during the restart` });
-  return ok([reportText, keepsFiles && 'no file was rolled back'].filter(Boolean).join('; '));
+  return refuse('job-restart-failed', {
+    error: notes.join('; ') || `process ${pid} exited during the restart`,
+  });
 }
 
 // Returns the PIDs of the job's krg-job-streams processes.
@@ -222,7 +221,7 @@ async function spawnRestart(
   id: string,
   { pid, uid, channels }: Manifest,
   plan: RestartCommand,
-): Promise<string | undefined> {
+): Promise<RestartEvent[] | undefined> {
   const socket = streamSocketPath(config.paths.run, { id, pid }, uid);
   makeJobsRunDirectory(config.paths.run);
   const child = spawn(
@@ -240,7 +239,8 @@ async function spawnRestart(
   child.unref();
   const failed = new Promise<never>((_resolve, reject) => child.once('error', reject));
   const timeout = pause(RESTART_TIMEOUT_MS, undefined, { ref: false });
-  return Promise.race([failed, timeout, text(child.stdio[REPORT_FD] as Readable)]);
+  const output = await Promise.race([failed, timeout, buffer(child.stdio[REPORT_FD] as Readable)]);
+  return output && decodeReplies('RestartEvent', output);
 }
 
 type StreamKind = 'tty' | 'pipe' | 'sock' | 'none';
