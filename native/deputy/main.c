@@ -98,9 +98,11 @@ static void handle_events(struct relay *relay, const struct pollfd *pollfds, int
     exit_if_done(deputy);
 }
 
-static void handle_signal_ack(struct deputy *deputy, struct reader *reader) {
-    uint32_t pid = read_u32(reader), seq = read_u32(reader);
-    if (reader->ok && pid == deputy->relay.own_pid) signals_acknowledged(&deputy->signals, seq);
+static void handle_signal_ack(struct deputy *deputy, const struct frame *frame) {
+    SignalCount *ack = UNPACK(signal_count, frame);
+    if (ack != NULL && ack->pid == deputy->relay.own_pid)
+        signals_acknowledged(&deputy->signals, ack->last_sequence);
+    free_control(ack);
 }
 
 /*
@@ -117,9 +119,12 @@ static void handle_demand(struct deputy *deputy, struct reader *reader) {
     channel->sender.by_line = bytes_left(reader) > 0 && read_u8(reader) != 0;
 }
 
-static void handle_stopped(struct deputy *deputy, struct reader *reader) {
-    uint32_t pid = read_u32(reader), signal_number = read_u32(reader);
-    if (!reader->ok || pid != deputy->relay.own_pid || deputy->is_stream_holder) return;
+/* Returns whether this process is the deputy of the guest with `pid`, and not a stream holder. */
+static bool represents(const struct deputy *deputy, uint32_t pid) {
+    return pid == deputy->relay.own_pid && !deputy->is_stream_holder;
+}
+
+static void mirror_stop(struct deputy *deputy, uint32_t signal_number) {
     if (signal_number != SIGSTOP && signal_number != SIGTSTP && signal_number != SIGTTIN &&
         signal_number != SIGTTOU)
         return;
@@ -144,20 +149,29 @@ static void handle_stopped(struct deputy *deputy, struct reader *reader) {
     deputy->tty.update_due = true;
 }
 
-/* Handles LEADER: the guest has called setpgid(2) or setsid(2), so signals for its former group must miss it.
- */
-static void handle_leader(struct deputy *deputy, struct reader *reader) {
-    uint32_t pid = read_u32(reader), leads_session = read_u32(reader);
-    if (!reader->ok || pid != deputy->relay.own_pid || deputy->is_stream_holder || getpgrp() == getpid())
-        return;
+static void handle_stopped(struct deputy *deputy, const struct frame *frame) {
+    RootStop *stop = UNPACK(root_stop, frame);
+    if (stop != NULL && represents(deputy, stop->pid)) mirror_stop(deputy, stop->signal);
+    free_control(stop);
+}
+
+/* The guest has called setpgid(2) or setsid(2), so signals for its former group must miss the deputy. */
+static void become_leader(struct deputy *deputy, bool leads_session) {
+    if (getpgrp() == getpid()) return;
     read_signals(deputy);
     sentinel_stop(&deputy->sentinel, &deputy->signals);
-    if (leads_session != 0) setsid();
+    if (leads_session) setsid();
     else setpgid(0, 0);
     sentinel_restart(&deputy->sentinel, &deputy->signals, deputy->relay.listener);
     /* The new sentinel has missed the signals that arrived before its start. */
     read_signals(deputy);
     signals_assume_group(&deputy->signals);
+}
+
+static void handle_leader(struct deputy *deputy, const struct frame *frame) {
+    RootLeadership *leader = UNPACK(root_leadership, frame);
+    if (leader != NULL && represents(deputy, leader->pid)) become_leader(deputy, leader->leads_session);
+    free_control(leader);
 }
 
 static void handle_keep_append(struct deputy *deputy, const struct frame *frame) {
@@ -180,12 +194,14 @@ static void handle_holder_timeout(struct deputy *deputy, const struct frame *fra
     free_control(request);
 }
 
-static void handle_exit(struct deputy *deputy, struct reader *reader) {
-    uint32_t pid = read_u32(reader), status = read_u32(reader);
-    if (!reader->ok || pid != deputy->relay.own_pid || deputy->is_stream_holder) return;
-    deputy->guest_exited = true;
-    deputy->exit_status = status;
-    set_output_hold(&deputy->relay.streams, false);
+static void handle_exit(struct deputy *deputy, const struct frame *frame) {
+    ProcessStatus *status = UNPACK(process_status, frame);
+    if (status != NULL && represents(deputy, status->pid)) {
+        deputy->guest_exited = true;
+        deputy->exit_status = status->wait_status;
+        set_output_hold(&deputy->relay.streams, false);
+    }
+    free_control(status);
 }
 
 static void handle_tainted(struct deputy *deputy) {
@@ -197,12 +213,12 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
     struct deputy *deputy = deputy_of(relay);
     struct reader reader = make_reader(frame->payload, frame->size);
     switch (frame->type) {
-    case FRAME_SIGNAL_ACK: handle_signal_ack(deputy, &reader); break;
+    case FRAME_SIGNAL_ACK: handle_signal_ack(deputy, frame); break;
     case FRAME_TTY: home_tty_handle(&deputy->tty, frame); break;
-    case FRAME_STOPPED: handle_stopped(deputy, &reader); break;
-    case FRAME_LEADER: handle_leader(deputy, &reader); break;
+    case FRAME_STOPPED: handle_stopped(deputy, frame); break;
+    case FRAME_LEADER: handle_leader(deputy, frame); break;
     case FRAME_KEEP_APPEND: handle_keep_append(deputy, frame); break;
-    case FRAME_EXIT: handle_exit(deputy, &reader); break;
+    case FRAME_EXIT: handle_exit(deputy, frame); break;
     case FRAME_DEMAND: handle_demand(deputy, &reader); break;
     case FRAME_WATCH_GROUP:
         deputy->signals.represents_group = !deputy->guest_exited && !deputy->is_stream_holder;

@@ -6,6 +6,7 @@
  */
 #include "deputy/signals.h"
 
+#include "lib/control.h"
 #include "lib/frames.h"
 #include "lib/text-files.h"
 
@@ -198,14 +199,12 @@ void signals_checkpointed(struct signal_queue *queue) {
 }
 
 static void send_signal(const struct relayed_signal *relayed, struct relay *relay) {
-    unsigned char payload[32];
-    unsigned char *at = write_u32(write_u32(payload, relayed->seq), relay->own_pid);
-    at = write_u32(at, relayed->info.ssi_signo);
-    at = write_u32(at, (uint32_t)relayed->info.ssi_code);
-    at = write_u32(write_u32(at, relayed->info.ssi_pid), relayed->info.ssi_uid);
-    at = write_u64(at, relayed->info.ssi_ptr);
-    enum frame_type type = relayed->to_group ? FRAME_GROUP_SIGNAL : FRAME_SIGNAL;
-    queue_frame(&relay->connection, type, payload, (size_t)(at - payload), NULL, 0);
+    const struct signalfd_siginfo *info = &relayed->info;
+    Bits64 value = to_bits64(info->ssi_ptr);
+    queue_control(&relay->connection, relayed->to_group ? FRAME_GROUP_SIGNAL : FRAME_SIGNAL,
+                  CONTROL(relayed_signal, .pid = relay->own_pid, .sequence = relayed->seq,
+                          .signal = info->ssi_signo, .code = info->ssi_code, .sender_pid = info->ssi_pid,
+                          .sender_uid = info->ssi_uid, .value = &value));
 }
 
 void signals_send(struct signal_queue *queue, struct relay *relay) {

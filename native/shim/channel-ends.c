@@ -253,11 +253,7 @@ void send_state(struct relay *relay) {
     for (int i = 0; i < streams->count; i++)
         if (streams->channels[i].kind != KIND_FILE)
             send_channel_state(&relay->connection, &streams->channels[i]);
-    for (size_t i = 0; i < length; i++) {
-        counts[i] = *CONTROL(signal_count, .pid = streams->signal_counts[i].pid,
-                             .last_sequence = streams->signal_counts[i].last_seq);
-        list[i] = &counts[i];
-    }
+    list_signal_counts(streams, counts, list);
     queue_control(&relay->connection, FRAME_STATE_END,
                   CONTROL(signal_counts, .n_counts = length, .counts = list));
 }

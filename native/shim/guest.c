@@ -7,6 +7,7 @@
 #include "shim/guest.h"
 
 #include "lib/clock.h"
+#include "lib/control.h"
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
 #include "shim/guest-proc.h"
@@ -145,27 +146,30 @@ static void deliver_to_process(struct guest *guest, const struct pty *pty, uint3
 }
 
 void guest_handle_deputies(struct guest *guest, const struct frame *frame) {
-    struct reader reader = make_reader(frame->payload, frame->size);
+    DeputyList *deputies = UNPACK(deputy_list, frame);
+    if (deputies == NULL) return;
     for (int i = 0; i < guest->count; i++) guest->processes[i].has_deputy = false;
     guest->absent_count = 0;
-    for (uint32_t pid; (pid = read_u32(&reader)), reader.ok;) {
+    for (size_t i = 0; i < deputies->n_pids; i++) {
+        const uint32_t pid = deputies->pids[i];
         int index = index_of(guest, pid);
         if (index >= 0) guest->processes[index].has_deputy = true;
         else if (guest->absent_count < MAX_TREE_PROCESSES) guest->absent_pids[guest->absent_count++] = pid;
     }
+    free_control(deputies);
 }
 
 void guest_handle_signal(struct guest *guest, const struct pty *pty, struct relay *relay,
                          const struct frame *frame) {
-    unsigned char ack[8];
-    struct reader reader = make_reader(frame->payload, frame->size);
-    uint32_t seq = read_u32(&reader), pid = read_u32(&reader);
-    struct delivered_signal delivered = {.number = read_u32(&reader)};
-    delivered.code = (int32_t)read_u32(&reader);
-    delivered.sender = read_u32(&reader);
-    delivered.user = read_u32(&reader);
-    delivered.value = read_u64(&reader);
-    if (!reader.ok || !guest->watched) return;
+    RelayedSignal *relayed = guest->watched ? UNPACK(relayed_signal, frame) : NULL;
+    if (relayed == NULL) return;
+    const uint32_t seq = relayed->sequence, pid = relayed->pid;
+    const struct delivered_signal delivered = {.number = relayed->signal,
+                                               .code = relayed->code,
+                                               .sender = relayed->sender_pid,
+                                               .user = relayed->sender_uid,
+                                               .value = from_bits64(relayed->value)};
+    free_control(relayed);
     uint32_t *last = last_seq_slot(&relay->streams, pid);
     bool is_new = last == NULL || seq > *last;
     bool is_signal = delivered.number >= 1 && delivered.number <= MAX_SIGNAL_NUMBER;
@@ -176,8 +180,8 @@ void guest_handle_signal(struct guest *guest, const struct pty *pty, struct rela
     if (is_new && is_signal && frame->type == FRAME_SIGNAL && may_signal(guest, pid))
         deliver_to_process(guest, pty, pid, &delivered);
     if (is_new && last != NULL) *last = seq;
-    write_u32(write_u32(ack, pid), seq);
-    queue_frame(&relay->connection, FRAME_SIGNAL_ACK, ack, sizeof ack, NULL, 0);
+    queue_control(&relay->connection, FRAME_SIGNAL_ACK,
+                  CONTROL(signal_count, .pid = pid, .last_sequence = seq));
 }
 
 /*
@@ -187,10 +191,12 @@ void guest_handle_signal(struct guest *guest, const struct pty *pty, struct rela
 void guest_handle_stop(struct guest *guest, const struct pty *pty, struct streams *streams,
                        const struct frame *frame) {
     static const struct delivered_signal STOP = {.number = SIGSTOP, .code = SI_KERNEL};
-    struct reader reader = make_reader(frame->payload, frame->size);
-    uint32_t pid = read_u32(&reader), stop = read_u32(&reader);
-    if (!reader.ok || !guest->watched || !may_signal(guest, pid)) return;
-    bool for_group = read_u32(&reader) != 0;
+    DeputyStop *request = UNPACK(deputy_stop, frame);
+    if (request == NULL) return;
+    const uint32_t pid = request->pid, stop = request->stop_id;
+    const bool for_group = request->with_group;
+    free_control(request);
+    if (!guest->watched || !may_signal(guest, pid)) return;
     uint32_t *last = last_seq_slot(streams, pid | STOP_SEQ_FLAG);
     int index = index_of(guest, pid);
     bool already_applied = (last != NULL && *last == stop) || (index == 0 && guest->expects_deputy_stop);
@@ -200,12 +206,6 @@ void guest_handle_stop(struct guest *guest, const struct pty *pty, struct stream
     if (!already_applied && for_group) signal_group(guest, pty, &guest->processes[index], &STOP);
     guest->processes[index].home_stop = already_applied ? HOME_STOPPED : HOME_STOPPING;
     guest->processes[index].stop_number = stop;
-}
-
-static void send_pid_frame(struct relay *relay, enum frame_type type, uint32_t pid, uint32_t value) {
-    unsigned char payload[8];
-    write_u32(write_u32(payload, pid), value);
-    queue_frame(&relay->connection, type, payload, sizeof payload, NULL, 0);
 }
 
 /*
@@ -247,19 +247,23 @@ static uint32_t *current_parent_signal(struct streams *streams) {
 }
 
 void guest_handle_parent_ack(struct guest *guest, struct streams *streams, const struct frame *frame) {
-    struct reader reader = make_reader(frame->payload, frame->size);
+    ParentSignal *ack = UNPACK(parent_signal, frame);
     uint32_t *current = current_parent_signal(streams);
-    read_u32(&reader);
-    if (current == NULL || read_u32(&reader) != *current || !reader.ok) return;
-    *current &= ~(uint32_t)SIGNAL_MASK;
-    guest->parent_signal_sent = false;
+    if (ack != NULL && current != NULL && ack->sequence == *current >> SIGNAL_BITS &&
+        ack->signal == (*current & SIGNAL_MASK)) {
+        *current &= ~(uint32_t)SIGNAL_MASK;
+        guest->parent_signal_sent = false;
+    }
+    free_control(ack);
 }
 
 /* Returns whether a signal is unconfirmed. */
 static bool send_parent_signal(struct guest *guest, struct relay *relay) {
     const uint32_t *current = current_parent_signal(&relay->streams);
     if (current != NULL && !guest->parent_signal_sent)
-        send_pid_frame(relay, FRAME_PARENT_SIGNAL, guest->processes[0].pid, *current);
+        queue_control(&relay->connection, FRAME_PARENT_SIGNAL,
+                      CONTROL(parent_signal, .pid = guest->processes[0].pid,
+                              .sequence = *current >> SIGNAL_BITS, .signal = *current & SIGNAL_MASK));
     return guest->parent_signal_sent = current != NULL;
 }
 
@@ -280,13 +284,16 @@ static void poll_stop_state(struct guest *guest, struct relay *relay, int index)
         process->home_stop = HOME_STOPPED;
     } else if (process->home_stop == HOME_STOPPED) {
         mark_home_running(guest, index);
-        send_pid_frame(relay, FRAME_CONTINUED, process->pid, process->stop_number);
+        queue_control(&relay->connection, FRAME_CONTINUED,
+                      CONTROL(deputy_stop, .pid = process->pid, .stop_id = process->stop_number));
     }
 }
 
 static void send_stops(struct guest *guest, struct relay *relay) {
     bool poll_due = now_ms() >= guest->next_stop_poll_ms;
-    if (guest->stop_due) send_pid_frame(relay, FRAME_STOPPED, guest->processes[0].pid, guest->stop_signal);
+    if (guest->stop_due)
+        queue_control(&relay->connection, FRAME_STOPPED,
+                      CONTROL(root_stop, .pid = guest->processes[0].pid, .signal = guest->stop_signal));
     guest->stop_due = false;
     if (poll_due) guest->next_stop_poll_ms = now_ms() + STOP_POLL_INTERVAL_MS;
     for (int i = 0; poll_due && i < guest->count; i++)
@@ -306,6 +313,10 @@ bool has_unreported_exit(const struct guest *guest) {
     return false;
 }
 
+static void send_exit(struct relay *relay, uint32_t pid, uint32_t status) {
+    queue_control(&relay->connection, FRAME_EXIT, CONTROL(process_status, .pid = pid, .wait_status = status));
+}
+
 void guest_send_events(struct guest *guest, struct relay *relay) {
     if (!guest->watched || !may_send(&relay->streams)) return;
     send_stops(guest, relay);
@@ -315,12 +326,11 @@ void guest_send_events(struct guest *guest, struct relay *relay) {
     send_offsets(relay);
     for (int i = guest->count - 1; i >= 0; i--) {
         struct guest_process *process = &guest->processes[i];
-        if (process->exited && !process->exit_sent)
-            send_pid_frame(relay, FRAME_EXIT, process->pid, process->status);
+        if (process->exited && !process->exit_sent) send_exit(relay, process->pid, process->status);
         process->exit_sent = process->exited;
     }
     for (int i = 0; i < guest->absent_count && guest->processes[0].exited; i++)
-        send_pid_frame(relay, FRAME_EXIT, guest->absent_pids[i], 0);
+        send_exit(relay, guest->absent_pids[i], 0);
 }
 
 /* The root's deputy must stay in its group if it forwards that group's signals for other deputies too. */
@@ -341,7 +351,8 @@ void guest_send_leader(struct guest *guest, const struct pty *pty, struct relay 
      */
     if (pty->channel != NULL && !leads_session) return;
     root->group = pid;
-    send_pid_frame(relay, FRAME_LEADER, root->pid, leads_session);
+    queue_control(&relay->connection, FRAME_LEADER,
+                  CONTROL(root_leadership, .pid = root->pid, .leads_session = leads_session));
 }
 
 void guest_rewind(struct guest *guest) {

@@ -6,6 +6,7 @@
  */
 #include "shim/lease.h"
 
+#include "lib/control.h"
 #include "shim/monitor-calls.h"
 
 #include <sys/timerfd.h>
@@ -38,8 +39,9 @@ static void set_timer(struct lease *lease) {
 }
 
 void lease_handle(struct lease *lease, const struct frame *frame) {
-    struct reader reader = make_reader(frame->payload, frame->size);
-    long long requested_ms = (long long)read_u64(&reader), now = boot_ms();
+    LeaseRenewal *renewal = UNPACK(lease_renewal, frame);
+    const long long requested_ms = renewal == NULL ? 0 : (long long)renewal->requested_ms, now = boot_ms();
+    free_control(renewal);
     lease->renews = true;
     if (requested_ms == 0 || !lease->granted)
         /*
@@ -47,8 +49,7 @@ void lease_handle(struct lease *lease, const struct frame *frame) {
          * lease.
          */
         lease->next_renewal_ms = now;
-    if (!reader.ok || requested_ms <= 0 || requested_ms > now ||
-        requested_ms + LEASE_DURATION_MS <= lease->expires_ms)
+    if (requested_ms <= 0 || requested_ms > now || requested_ms + LEASE_DURATION_MS <= lease->expires_ms)
         return;
     lease->granted = true;
     lease->expires_ms = requested_ms + LEASE_DURATION_MS;
@@ -72,12 +73,12 @@ bool lease_outlasts(const struct lease *lease, long long duration_ms) {
 }
 
 void lease_renew(struct lease *lease, struct connection *connection) {
-    unsigned char payload[9];
     long long now = boot_ms();
     if (!lease->renews || now < lease->next_renewal_ms) return;
     lease->next_renewal_ms = now + RENEW_INTERVAL_MS;
-    write_u8(write_u64(payload, (uint64_t)now), lease->granted);
-    queue_frame(connection, FRAME_LEASE, payload, sizeof payload, NULL, 0);
+    queue_control(connection, FRAME_LEASE,
+                  CONTROL(lease_renewal, .requested_ms = (uint64_t)now, .has_is_granted = true,
+                          .is_granted = lease->granted));
 }
 
 int lease_timeout_ms(const struct lease *lease) {

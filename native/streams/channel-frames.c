@@ -4,19 +4,21 @@
  * this code.
  *
  * The agents forward the frames. Each agent sends LINK when a new path between the two ends (a link) is up,
- * and UNLINK when the path is down. See docs/reference/native-protocol.md for the payloads. HUP tells the
+ * and UNLINK when the path is down. See proto/native/control.proto for the payloads. HUP tells the
  * sender that a channel's reader has closed.
  */
 #include "streams/channel-frames.h"
 
 #include "lib/clock.h"
+#include "lib/control.h"
 #include "lib/frames.h"
 #include "streams/shared-pipes.h"
 
 #include <stddef.h>
 #include <time.h>
 
-enum { HELLO_VERSION = 1, HELLO_ENTRY_BYTES = 11, HELLO_EOF_SEEN = 1 };
+/* Bounds the memory for decoding a HELLO from an untrusted node. No entry of a HELLO needs 24 bytes. */
+enum { MAX_HELLO_BYTES = (MAX_SIGNAL_COUNTS + MAX_CHANNELS) * 24 };
 
 enum { LINES_MAX_BYTES = 65536 };
 static const size_t SEND_QUEUE_LIMIT_BYTES = 131072;
@@ -62,16 +64,13 @@ static void handle_link(struct streams *streams) {
     }
 }
 
-static void handle_hello_channel(struct streams *streams, struct reader *reader) {
-    uint16_t id = read_u16(reader);
-    uint64_t received = read_u64(reader);
-    uint8_t flags = read_u8(reader);
-    struct channel *channel = find_channel(streams, id);
-    if (!reader->ok || channel == NULL || !channel->sender.exists) return;
-    sender_rewind(&channel->sender, received);
+static void handle_hello_stream(struct streams *streams, const ReceivedStream *stream) {
+    struct channel *channel = find_channel(streams, stream->channel);
+    if (channel == NULL || !channel->sender.exists) return;
+    sender_rewind(&channel->sender, stream->received_bytes);
     channel->sender.linked = true;
     /* The next shim lacks the EOF that the previous shim confirmed, if STATE omitted input before the EOF. */
-    channel->sender.eof_acked = (flags & HELLO_EOF_SEEN) != 0;
+    channel->sender.eof_acked = stream->has_seen_eof;
 }
 
 /*
@@ -79,31 +78,24 @@ static void handle_hello_channel(struct streams *streams, struct reader *reader)
  * no signal for that PID. All deputies of a process tree receive the same HELLO, so each deputy searches for
  * its own entry.
  */
-static uint32_t read_signal_count(struct reader *reader, uint32_t own_pid) {
-    uint32_t found = 0;
-    for (unsigned remaining = read_u16(reader); remaining > 0 && reader->ok; remaining--) {
-        uint32_t pid = read_u32(reader), last_seq = read_u32(reader);
-        if (reader->ok && pid == own_pid) found = last_seq;
-    }
-    return found;
+static uint32_t find_signal_count(const StreamHello *hello, uint32_t own_pid) {
+    for (size_t i = 0; i < hello->n_signal_counts; i++)
+        if (hello->signal_counts[i]->pid == own_pid) return hello->signal_counts[i]->last_sequence;
+    return 0;
 }
 
-/*
- * Handles HELLO. An optional nonzero byte after the channel list requests a HELLO in reply, because the peer
- * has not received offsets for all its channels on this link. The request recovers from a HELLO that arrived
- * before the peer's LINK. The reply repeats the request only if offsets are still missing.
- */
-static void handle_hello(struct streams *streams, struct reader *reader, uint32_t own_pid,
+/* Handles HELLO. A reply asks for another HELLO only if offsets are still missing. */
+static void handle_hello(struct streams *streams, const struct frame *frame, uint32_t own_pid,
                          struct hello_result *result) {
-    if (read_u8(reader) != HELLO_VERSION) return;
-    result->last_signal_seq = read_signal_count(reader, own_pid);
-    for (unsigned remaining = read_u16(reader); remaining > 0 && reader->ok; remaining--)
-        handle_hello_channel(streams, reader);
-    if (!reader->ok) return;
+    StreamHello *hello = frame->size <= MAX_HELLO_BYTES ? UNPACK(stream_hello, frame) : NULL;
+    if (hello == NULL) return;
+    result->last_signal_seq = find_signal_count(hello, own_pid);
+    for (size_t i = 0; i < hello->n_streams; i++) handle_hello_stream(streams, hello->streams[i]);
     result->received = true;
     streams->hello_seen = true;
     streams->hello_ms = now_ms();
-    if (read_u8(reader) != 0) streams->hello_due = streams->linked;
+    if (hello->wants_reply) streams->hello_due = streams->linked;
+    free_control(hello);
 }
 
 static void handle_data(struct streams *streams, struct reader *reader) {
@@ -141,7 +133,7 @@ bool handle_stream_frame(struct streams *streams, const struct frame *frame, uin
     switch (frame->type) {
     case FRAME_LINK: handle_link(streams); return true;
     case FRAME_UNLINK: unlink_streams(streams); return true;
-    case FRAME_HELLO: handle_hello(streams, &reader, own_pid, result); return true;
+    case FRAME_HELLO: handle_hello(streams, frame, own_pid, result); return true;
     case FRAME_DATA: handle_data(streams, &reader); return true;
     case FRAME_ACK: handle_ack(streams, &reader); return true;
     case FRAME_EOF: handle_eof(streams, &reader); return true;
@@ -150,19 +142,12 @@ bool handle_stream_frame(struct streams *streams, const struct frame *frame, uin
     }
 }
 
-static unsigned char *write_hello_channel(unsigned char *at, const struct channel *channel) {
-    const struct receiver *receiver = &channel->receiver;
-    at = write_u16(at, channel->id);
-    at = write_u64(at, receiver->received);
-    return write_u8(at, receiver->eof ? HELLO_EOF_SEEN : 0);
-}
-
-/* Writes a u16 count, and then a u32 PID and the u32 number of its last signal for each process. */
-static unsigned char *write_signal_counts(unsigned char *at, const struct streams *streams) {
-    at = write_u16(at, (uint16_t)streams->signal_counts_length);
-    for (int i = 0; i < streams->signal_counts_length; i++)
-        at = write_u32(write_u32(at, streams->signal_counts[i].pid), streams->signal_counts[i].last_seq);
-    return at;
+void list_signal_counts(const struct streams *streams, SignalCount *counts, SignalCount **list) {
+    for (int i = 0; i < streams->signal_counts_length; i++) {
+        counts[i] = *CONTROL(signal_count, .pid = streams->signal_counts[i].pid,
+                             .last_sequence = streams->signal_counts[i].last_seq);
+        list[i] = &counts[i];
+    }
 }
 
 /*
@@ -184,20 +169,21 @@ static bool needs_hello(const struct streams *streams) {
  * frames.
  */
 static void send_hello(struct streams *streams, struct connection *connection) {
-    static unsigned char payload[1 + 2 + MAX_SIGNAL_COUNTS * 8 + 2 + MAX_CHANNELS * HELLO_ENTRY_BYTES + 1];
-    unsigned char *at = write_signal_counts(write_u8(payload, HELLO_VERSION), streams);
-    unsigned char *count_at = at;
-    uint16_t count = 0;
-    at += sizeof count;
+    const size_t length = (size_t)streams->signal_counts_length;
+    SignalCount counts[length + 1], *count_list[length + 1];
+    ReceivedStream received[MAX_CHANNELS], *received_list[MAX_CHANNELS];
+    StreamHello *hello = CONTROL(stream_hello, .n_signal_counts = length, .signal_counts = count_list,
+                                 .streams = received_list, .wants_reply = needs_hello(streams));
+    list_signal_counts(streams, counts, count_list);
     for (int i = 0; i < streams->count; i++) {
-        if (!streams->channels[i].receiver.exists) continue;
-        at = write_hello_channel(at, &streams->channels[i]);
-        streams->channels[i].receiver.hup_sent = false;
-        count++;
+        struct receiver *receiver = &streams->channels[i].receiver;
+        if (!receiver->exists) continue;
+        received[i] = *CONTROL(received_stream, .channel = streams->channels[i].id,
+                               .received_bytes = receiver->received, .has_seen_eof = receiver->eof);
+        received_list[hello->n_streams++] = &received[i];
+        receiver->hup_sent = false;
     }
-    write_u16(count_at, count);
-    at = write_u8(at, needs_hello(streams));
-    queue_frame(connection, FRAME_HELLO, payload, (size_t)(at - payload), NULL, 0);
+    queue_control(connection, FRAME_HELLO, hello);
     streams->hello_due = false;
 }
 

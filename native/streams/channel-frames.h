@@ -75,3 +75,9 @@ bool can_queue_more(const struct connection *connection);
 static inline bool may_send(const struct streams *streams) {
     return streams->linked && streams->ready && streams->hello_seen && !streams->hello_due;
 }
+
+/*
+ * Converts the table of signal sequence numbers for a control message. Fills `counts` with the entries, and
+ * `list` with pointers to the entries. Both arrays need `streams->signal_counts_length` elements.
+ */
+void list_signal_counts(const struct streams *streams, SignalCount *counts, SignalCount **list);

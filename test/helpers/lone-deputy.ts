@@ -2,6 +2,7 @@
 import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
 import { FRAME } from '../../agent/platform/wire/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
 import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import type { NativeLink } from '../../agent/platform/native/native-link';
 import type { NativeSockets } from '../../agent/platform/native/native-sockets';
@@ -50,16 +51,15 @@ export class LoneDeputy {
   /** Starts a new link as a shim that has `received` bytes of input, and waits for a frame of type `reply`. */
   async relink(received: number, hasSeenEof: boolean, reply: number): Promise<void> {
     const answer = this.link.expect([reply], REPLY_TIMEOUT_MS);
-    // Version 1, no signal counts, one channel, and no request for a HELLO in reply.
-    const hello = [[1, 0, 0, 1, 0], atOffset(received), [Number(hasSeenEof), 0]];
+    const streams = [{ channel: 0, receivedBytes: received, hasSeenEof }];
     this.link.send(FRAME.link);
-    this.link.send(FRAME.hello, Buffer.concat(hello.map((part) => Buffer.from(part))));
+    this.link.send(FRAME.hello, encodeControl('StreamHello', { streams, wantsReply: false }));
     await answer;
   }
 
   /** Reports that the guest has exited with `code`. */
   reportExit(code: number): void {
-    this.link.send(FRAME.exit, Buffer.from(Uint32Array.of(GUEST_PID, code << 8).buffer));
+    this.link.send(FRAME.exit, encodeControl('ProcessStatus', { pid: GUEST_PID, waitStatus: code << 8 }));
   }
 
   stop(): void {

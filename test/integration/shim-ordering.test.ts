@@ -1,11 +1,14 @@
 // Tests the order in which krg-shim reports a guest's events to the home node. The test plays the deputy.
 import { FRAME } from '../../agent/platform/wire/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { LoneShim, NATIVE_DIRECTORY, REPLY_TIMEOUT_MS } from '../helpers/lone-shim';
 import { eventually, scratchDirectory } from '../helpers/migration';
 
-// Version 1, no signal counts, the output channel at offset 0, and a request for a HELLO in reply.
-const HELLO = Buffer.from([1, 0, 0, 1, 0, 1, 0, ...Array<number>(9).fill(0), 1]);
+const HELLO = encodeControl('StreamHello', {
+  streams: [{ channel: 1, receivedBytes: 0, hasSeenEof: false }],
+  wantsReply: true,
+});
 
 const scratch = scratchDirectory();
 const sockets = new NativeSockets(NATIVE_DIRECTORY, scratch.path);

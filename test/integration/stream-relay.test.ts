@@ -6,7 +6,7 @@ import { Socket } from 'node:net';
 import { constants } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { decodeControl, encodeControl } from '../../agent/platform/wire/control';
-import { FRAME, readExit } from '../../agent/platform/wire/frames';
+import { FRAME } from '../../agent/platform/wire/frames';
 import { NativeSockets } from '../../agent/platform/native/native-sockets';
 import { atOffset, LoneDeputy } from '../helpers/lone-deputy';
 import { GUEST_PID, LoneShim, NATIVE_DIRECTORY, REPLY_TIMEOUT_MS } from '../helpers/lone-shim';
@@ -89,12 +89,13 @@ test("the shim ends a deputy whose process did not arrive with the tree, after t
   await shim.run(['/bin/true']);
   const exitedPids: number[] = [];
   const exits = shim.link.until(
-    (frame) => frame.type === FRAME.exit && exitedPids.push(readExit(frame).pid) === 2,
+    (frame) =>
+      frame.type === FRAME.exit && exitedPids.push(decodeControl('ProcessStatus', frame.payload).pid) === 2,
     REPLY_TIMEOUT_MS,
   );
   shim.link.send(FRAME.link);
-  shim.link.send(FRAME.deputies, Buffer.from(Uint32Array.of(GUEST_PID, absentPid).buffer));
-  shim.link.send(FRAME.hello, Buffer.from([1, 0, 0, 0, 0, 0])); // version 1, without signals or channels
+  shim.link.send(FRAME.deputies, encodeControl('DeputyList', { pids: [GUEST_PID, absentPid] }));
+  shim.link.send(FRAME.hello, encodeControl('StreamHello', { wantsReply: false }));
   await exits;
   expect(exitedPids).toEqual([GUEST_PID, absentPid]);
 });

@@ -76,7 +76,16 @@ function cgroupRoot(): string {
   return /^\S+ (\S+) cgroup2 /m.exec(readFileSync('/proc/mounts', 'utf8'))?.[1] ?? '/sys/fs/cgroup';
 }
 
-const u32 = (...values: readonly number[]): Buffer => pack(...values.map((value) => [4, value] as const));
+function encodeSignal(
+  sequence: number,
+  pid: number,
+  signal: number,
+  senderPid = 0,
+  senderUid = ATTACKER,
+): Buffer {
+  const value = { low: 0, high: 0 };
+  return encodeControl('RelayedSignal', { pid, sequence, signal, code: 0, senderPid, senderUid, value });
+}
 
 test('a compromised deputy cannot reach files, sockets, programs or the memory of other processes', () => {
   const file = join(scratch.path, 'canary');
@@ -167,7 +176,7 @@ describe('a shim without an agent', () => {
 
   async function sendSignal(sequence: number, pid: number, signal: number): Promise<void> {
     const acknowledged = shim.link.expect([FRAME.signalAck], REPLY_TIMEOUT_MS);
-    shim.link.send(FRAME.signal, u32(sequence, pid, signal, 0, 0, ATTACKER, 0, 0));
+    shim.link.send(FRAME.signal, encodeSignal(sequence, pid, signal));
     await acknowledged;
   }
 
@@ -232,7 +241,7 @@ describe('a shim without an agent', () => {
     const hello = shim.link.expect([FRAME.hello], REPLY_TIMEOUT_MS);
     shim.link.send(FRAME.link);
     const { payload } = await hello;
-    return Number(payload.readBigUInt64LE(3 + 8 * payload.readUInt16LE(1) + 4));
+    return decodeControl('StreamHello', payload).streams[0]?.receivedBytes ?? NaN;
   }
 
   test('survives malformed frames of every type that a home node can send', async () => {
@@ -244,7 +253,7 @@ describe('a shim without an agent', () => {
           shim.link.send(type, payload);
       }
     const status = shim.link.expect([FRAME.status], REPLY_TIMEOUT_MS);
-    shim.link.send(FRAME.signal, u32(1, GUEST_PID, SIGKILL, 0, 0, ATTACKER, 0, 0));
+    shim.link.send(FRAME.signal, encodeSignal(1, GUEST_PID, SIGKILL));
     expect(decodeControl('ProcessStatus', (await status).payload)).toMatchObject({
       pid: GUEST_PID,
       waitStatus: SIGKILL,
@@ -264,7 +273,7 @@ describe('a shim without an agent', () => {
   test('does not signal a process that the source node falsely lists in the tree', async () => {
     await shim.run(['/bin/cat'], [GUEST_PID, BYSTANDER_PID]);
     const bystander = shim.outerPidOf('sleep');
-    shim.link.send(FRAME.stop, u32(BYSTANDER_PID, 1, 0));
+    shim.link.send(FRAME.stop, encodeControl('DeputyStop', { pid: BYSTANDER_PID, stopId: 1 }));
     await sendSignal(1, BYSTANDER_PID, SIGSTOP);
     expectUnsignaled(bystander);
   });
@@ -280,7 +289,7 @@ describe('a shim without an agent', () => {
       () => Promise.resolve(statusOf(guest)['State']),
       (state) => state === 'S (sleeping)',
     );
-    shim.link.send(FRAME.stop, u32(GUEST_PID, 1, 0));
+    shim.link.send(FRAME.stop, encodeControl('DeputyStop', { pid: GUEST_PID, stopId: 1 }));
     await sendSignal(1, GUEST_PID, SIGSTOP);
     expectUnsignaled(guest);
   });
@@ -316,7 +325,7 @@ signal.sigwait([signal.SIGUSR2]); os.execv(sys.argv[1], sys.argv[1:])`;
       process.kill(standIn, 'SIGSTOP');
       await awaitState(standIn, 'T (stopped)');
       const acknowledged = shim.link.expect([FRAME.signalAck], REPLY_TIMEOUT_MS);
-      shim.link.send(FRAME.signal, u32(1, GUEST_PID, SIGUSR1, 0, PARENT_PID, uid, 0, 0));
+      shim.link.send(FRAME.signal, encodeSignal(1, GUEST_PID, SIGUSR1, PARENT_PID, uid));
       await acknowledged;
       expect(statusOf(guest)['ShdPnd']).toBe(NO_CAPABILITIES); // the signal waits in the stand-in
       process.kill(guest, 'SIGUSR2');
@@ -333,7 +342,10 @@ signal.sigwait([signal.SIGUSR2]); os.execv(sys.argv[1], sys.argv[1:])`;
     const leased = await LoneShim.start(sockets, cgroup);
     mkdirSync(cgroup, { recursive: true });
     const renewAndExpect = async (ageMs: number, frozen: string): Promise<void> => {
-      leased.link.send(FRAME.lease, pack([8, Math.floor(uptime() * 1000) - ageMs]));
+      leased.link.send(
+        FRAME.lease,
+        encodeControl('LeaseRenewal', { requestedMs: Math.floor(uptime() * 1000) - ageMs }),
+      );
       await eventually(
         () => Promise.resolve(readFileSync(join(cgroup, 'cgroup.events'), 'utf8')),
         (events) => events.includes(`frozen ${frozen}`),

@@ -13,8 +13,9 @@ import { Guest } from '../../agent/migration/trees/guest';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
 import { FramedSocket } from '../../agent/platform/native/framed-socket';
 import { encodeFrame, FRAME, FrameReader, ReceivedFrame } from '../../agent/platform/wire/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
 
-const payload = Buffer.from(Uint32Array.of(process.pid, 0).buffer);
+const payload = encodeControl('ProcessStatus', { pid: process.pid, waitStatus: 0 });
 
 test('charges an untrusted node the CPU time that its frames take', () => {
   const [budget, costMs] = [budgetOf({ id: 200, isUntrusted: true }), 20];
@@ -117,8 +118,9 @@ test('keeps nothing of a dropped relay while the node withholds a file barrier',
   tree.barriers = () => ({ toGuest: () => new Promise((resolve) => waits.push(resolve)) });
   await tree.connectDeputies(() => false);
   const sendSignal = (): WeakRef<object> => {
-    const numbers = Buffer.from(Uint32Array.of(1, process.pid).buffer);
-    const frame = new ReceivedFrame(FRAME.signal, [encodeFrame(FRAME.signal, numbers)]);
+    const sender = { code: 0, senderPid: 0, senderUid: 0, value: { low: 0, high: 0 } };
+    const message = encodeControl('RelayedSignal', { pid: process.pid, sequence: 1, signal: 1, ...sender });
+    const frame = new ReceivedFrame(FRAME.signal, [encodeFrame(FRAME.signal, message)]);
     deputy.emit('frame', frame);
     return new WeakRef(frame);
   };

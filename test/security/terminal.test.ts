@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
 import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import { encodeFrame, FRAME, ReceivedFrame } from '../../agent/platform/wire/frames';
+import { encodeControl } from '../../agent/platform/wire/control';
 import { NATIVE_DIRECTORY } from '../helpers/lone-shim';
 
 const FIXTURE = join(__dirname, '../fixtures/hostile-terminal.py');
@@ -46,7 +47,7 @@ test.each([
   const record = { pid: process.pid, pids: [process.pid], channels: [], generation: 1, taint };
   const [peers, limits, unused] = [{ relay: () => relay }, { remote_timeout_s: 60 }, {} as never];
   const tree = new RemoteTree(record as never, unused, unused, peers as never, limits, unused);
-  const payload = Buffer.from(Uint32Array.of(process.pid, 7).buffer);
+  const payload = encodeControl('DeputyStop', { pid: process.pid, stopId: 7 });
   tree.resume();
   for (const type of [FRAME.joined, FRAME.continued])
     relay.emit('frame', new ReceivedFrame(type, [encodeFrame(type, payload)]));

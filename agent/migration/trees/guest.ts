@@ -5,14 +5,7 @@ import { EventEmitter } from 'node:events';
 import { awakeMs } from '../../platform/daemon/awake-clock';
 import { attempt } from '../../platform/linux/proc/proc';
 import { decodeControl } from '../../platform/wire/control';
-import {
-  encodeFrame,
-  FRAME,
-  isEndToEnd,
-  isStateFrame,
-  readExit,
-  type ReceivedFrame,
-} from '../../platform/wire/frames';
+import { encodeFrame, FRAME, isEndToEnd, isStateFrame, type ReceivedFrame } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { GuestRecord, SandboxRecord } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
@@ -152,8 +145,9 @@ export class Guest extends EventEmitter<GuestEvents> {
   }
 
   private noteExit(frame: ReceivedFrame): void {
-    const exit = frame.type === FRAME.exit ? attempt(() => readExit(frame)) : undefined;
-    if (exit !== undefined && this.rootStatus === undefined) this.onProcessExit(exit.pid, exit.status);
+    const exit =
+      frame.type === FRAME.exit ? attempt(() => decodeControl('ProcessStatus', frame.payload)) : undefined;
+    if (exit !== undefined && this.rootStatus === undefined) this.onProcessExit(exit.pid, exit.waitStatus);
   }
 
   private onShimFrame(frame: ReceivedFrame): void {

@@ -2,30 +2,11 @@
 // flow-control window of each channel, but an untrusted node or a user's deputy can send anything.
 import { mayQueueGrow } from '../../cluster/rpc/heap-guard';
 import type { FramedSocket } from '../../platform/native/framed-socket';
-import { FRAME, routeOf, type Frame, type ReceivedFrame } from '../../platform/wire/frames';
+import type { ReceivedFrame } from '../../platform/wire/frames';
 
 const BYTES_PER_CHANNEL = 1 << 20; // WINDOW_BYTES of native/streams/channel.h
 const BASE_BYTES = 4 << 20; // a queued frame also keeps its neighbors in memory
 const PIECE_OVERHEAD_BYTES = 256; // the objects that represent a queued write
-
-/** The frames that a shim sends, with the number of payload bytes that the agent reads. */
-const SHIM_FRAMES: ReadonlyMap<number, number> = new Map([
-  [FRAME.hello, 0],
-  [FRAME.lease, 9],
-  ...[FRAME.data, FRAME.ack, FRAME.eof, FRAME.hup, FRAME.tty, FRAME.offset, FRAME.demand].map(
-    (type) => [type, 2] as const,
-  ),
-  ...[FRAME.signalAck, FRAME.stopped, FRAME.continued, FRAME.exit, FRAME.parentSignal, FRAME.leader].map(
-    (type) => [type, 8] as const,
-  ),
-]);
-
-/** Returns whether the shim of a tree may send this frame. A shim may refer only to the tree's `pids`. */
-export function isAllowedFromShim(frame: Frame, pids: readonly number[]): boolean {
-  if (frame.payload.length < (SHIM_FRAMES.get(frame.type) ?? Infinity)) return false;
-  const route = routeOf(frame);
-  return route === 'all' || !('pid' in route) || pids.includes(route.pid);
-}
 
 /**
  * Bounds the memory of the frames that wait for one deputy or shim. After an overflow, all frames are dropped

@@ -18,7 +18,7 @@ import {
   FRAME,
   isEndToEnd,
   isAllowedFromDeputy,
-  readExit,
+  isAllowedFromShim,
   readRefused,
   routeOf,
   type ReceivedFrame,
@@ -47,7 +47,7 @@ import { msUntilNodeDead } from '../protocol/in-doubt';
 import { msUntilRestart, type LeaseView } from '../protocol/lease';
 import type { RelayBarriers } from '../sandbox/tree-barriers';
 import { BarrierQueue } from './barrier-queue';
-import { isAllowedFromShim, RelayWindow } from './relay-window';
+import { RelayWindow } from './relay-window';
 import { formatBytes, formatMs } from '../../../scheduler/state/format';
 
 const INITIAL_RETRY_DELAY_MS = 100;
@@ -129,7 +129,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   /** Returns the barriers that the frames wait for at the tree's current location. */
   barriers = (): RelayBarriers => ({});
   /** The last signal for the root's parent: the sequence number and signal of its frame. */
-  private parentSignal: { readonly id: number; readonly isDone: boolean } | undefined;
+  private parentSignal:
+    { readonly sequence: number; readonly signal: number; readonly isDone: boolean } | undefined;
   private isOrphanReported = false;
   private hasTaintedRootEnded = false;
   private joined = false;
@@ -417,7 +418,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    */
   forwardStop(pid: number, stopId: number, withGroup: boolean): void {
     if (this.forwardedStops.get(pid) === stopId || !this.joined || this.relay === undefined) return;
-    const payload = packNumbers([pid, stopId, withGroup ? 1 : 0]);
+    const payload = encodeControl('DeputyStop', { pid, stopId: stopId % 2 ** 32, withGroup });
     const { relay } = this;
     this.toGuest.add({ type: FRAME.stop, pieces: [payload] }, () => relay.send(FRAME.stop, payload));
     this.forwardedStops.set(pid, stopId);
@@ -459,25 +460,29 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   // The shim sends one signal at a time, and repeats the signal on a new relay until it gets the confirmation.
   private async onParentSignal({ payload }: ReceivedFrame): Promise<void> {
     if (this.parentSignal?.isDone === false) return;
-    const id = payload.readUInt32LE(4);
-    if (this.parentSignal?.id !== id) {
-      this.parentSignal = { id, isDone: false };
-      if (isSignalNumber(id & 0xff)) await this.signalParent(id & 0xff);
-      this.parentSignal = { id, isDone: true };
+    const { sequence, signal } = decodeControl('ParentSignal', payload);
+    if (this.parentSignal?.sequence !== sequence || this.parentSignal.signal !== signal) {
+      this.parentSignal = { sequence, signal, isDone: false };
+      if (isSignalNumber(signal)) await this.signalParent(signal);
+      this.parentSignal = { sequence, signal, isDone: true };
     }
-    if (this.joined) this.relay?.reply(FRAME.parentSignal, packNumbers([this.record.pid, id]));
+    if (this.joined)
+      this.relay?.reply(
+        FRAME.parentSignal,
+        encodeControl('ParentSignal', { pid: this.record.pid, sequence, signal }),
+      );
   }
 
   // An untrusted node must not undo the user's SIGSTOP.
   private recordContinued({ payload }: ReceivedFrame): void {
-    if (payload.length >= 8 && this.record.taint === undefined)
-      this.continuedStops.set(payload.readUInt32LE(0), payload.readUInt32LE(4));
+    const { pid, stopId } = decodeControl('DeputyStop', payload);
+    if (this.record.taint === undefined) this.continuedStops.set(pid, stopId);
   }
 
   // FRAME.stopped reports that the guest has stopped, and makes the deputy stop too. An already stopped
   // deputy must not receive that frame, or the deputy would stop again after being continued.
   private isDeputyStopped({ payload }: ReceivedFrame): boolean {
-    const pid = payload.readUInt32LE(0);
+    const { pid } = decodeControl('RootStop', payload);
     this.continuedStops.delete(pid);
     this.forwardedStops.delete(pid);
     return readStat(this.outerPid(pid))?.state === 'T';
@@ -486,7 +491,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   // An untrusted node must not take a deputy out of the group that the user's shell stops or kills.
   private acceptLeader({ payload }: ReceivedFrame): boolean {
     const { pid, taint } = this.record;
-    if (taint !== undefined || payload.readUInt32LE(0) !== pid) return false;
+    if (taint !== undefined || decodeControl('RootLeadership', payload).pid !== pid) return false;
     const outerPid = this.outerPid(pid);
     this.hasCopiedGroup ||= (readStat(outerPid)?.pgrp ?? outerPid) !== outerPid;
     return true;
@@ -691,16 +696,16 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    */
   offerLease(): void {
     if (this.joined && this.record.checkpoint?.survives === true)
-      this.relay?.send(FRAME.lease, Buffer.alloc(8));
+      this.relay?.send(FRAME.lease, encodeControl('LeaseRenewal', { requestedMs: 0 }));
   }
 
   // Echoes the request's timestamp, which is on the remote node's clock. The lease counts from that
   // timestamp.
   private renewLease({ payload }: ReceivedFrame): void {
-    if (payload.length < 9) return;
+    const { requestedMs, isGranted } = decodeControl('LeaseRenewal', payload);
     this.leaseRenewedMs = awakeMs();
-    this.relay?.reply(FRAME.lease, payload.subarray(0, 8));
-    if (payload[8] === 1 && !this.isLeased) this.emit('leased');
+    this.relay?.reply(FRAME.lease, encodeControl('LeaseRenewal', { requestedMs }));
+    if (isGranted === true && !this.isLeased) this.emit('leased');
   }
 
   /** Emits `ended` for a process that has no deputy connection, because the process never became a deputy. */
@@ -751,7 +756,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.forwardedStops.clear(); // the last stop frames may have been lost
     this.disconnectedSinceMs = undefined;
     this.retryMs = INITIAL_RETRY_DELAY_MS;
-    this.relay?.send(FRAME.deputies, packNumbers(this.record.pids));
+    this.relay?.send(FRAME.deputies, encodeControl('DeputyList', { pids: this.record.pids }));
     for (const deputyLink of this.readingDeputies) this.linkDeputy(deputyLink);
     this.offerLease();
     if (this.isReplayBufferFull) this.emit('full');
@@ -787,8 +792,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   // A deputy exits on receiving FRAME.exit and clears the O_APPEND flags that krg set. The deputy must first
   // learn which files other migrated processes still append to.
   private recordExit(frame: ReceivedFrame): void {
-    const { pid, status } = readExit(frame);
-    this.exitStatuses.set(pid, status);
+    const { pid, waitStatus } = decodeControl('ProcessStatus', frame.payload);
+    this.exitStatuses.set(pid, waitStatus);
     this.endTerminalInputIfRoot(pid);
     for (const { key } of this.appendChannelsOf(pid)) if (this.appended.has(key)) this.leaveAppended(key);
   }
@@ -807,6 +812,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   private receivers(frame: ReceivedFrame): NativeLink[] {
     const route = routeOf(frame.routingPrefix);
+    if (route === undefined) return [];
     if (route === 'all') return [...this.deputies.values()];
     const pid = 'pid' in route ? route.pid : this.holderOf(route.channel);
     const deputyLink = this.deputies.get(pid ?? this.record.pid);
@@ -829,10 +835,6 @@ function sendRetention(
     FRAME.checkpoint,
     encodeControl('CheckpointEvent', { action: RETENTION_ACTIONS[mode], generation: 0, streams }),
   );
-}
-
-function packNumbers(numbers: readonly number[]): Buffer {
-  return Buffer.from(Uint32Array.from(numbers).buffer);
 }
 
 /** Returns whether a wait(2) status reports death by a signal. */

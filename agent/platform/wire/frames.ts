@@ -5,6 +5,7 @@
 // the shim, which is the parent of those processes on the remote node. A channel is one relayed pipe, socket
 // or terminal.
 import { FRAME } from '../../../proto/generated/control';
+import { decodeControl, encodeControl, type Outputs } from './control';
 
 export { FRAME };
 
@@ -22,29 +23,28 @@ const DEPUTY_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
   FRAME.tty,
 ]);
 const DEPUTY_PROCESS_FRAMES: ReadonlySet<number> = new Set([FRAME.signal, FRAME.groupSignal]);
-// The frame types of a shim whose payload starts with a channel, and with a PID.
-const SHIM_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
-  ...DEPUTY_CHANNEL_FRAMES,
-  FRAME.offset,
-  FRAME.demand,
-]);
-const SHIM_PROCESS_FRAMES: ReadonlySet<number> = new Set([
-  FRAME.stopped,
-  FRAME.continued,
-  FRAME.exit,
-  FRAME.signalAck,
-  FRAME.parentSignal,
-  FRAME.leader,
+// The frame types whose raw payload starts with a channel ID. A shim may send all of these types.
+const CHANNEL_FRAMES: ReadonlySet<number> = new Set([...DEPUTY_CHANNEL_FRAMES, FRAME.offset, FRAME.demand]);
+// The messages of a shim that name a process, by frame type.
+const SHIM_PROCESS_MESSAGES = new Map<
+  number,
+  'RootStop' | 'DeputyStop' | 'ProcessStatus' | 'SignalCount' | 'ParentSignal' | 'RootLeadership'
+>([
+  [FRAME.stopped, 'RootStop'],
+  [FRAME.continued, 'DeputyStop'],
+  [FRAME.exit, 'ProcessStatus'],
+  [FRAME.signalAck, 'SignalCount'],
+  [FRAME.parentSignal, 'ParentSignal'],
+  [FRAME.leader, 'RootLeadership'],
 ]);
 
 const FIRST_AGENT_FRAME = 32;
 export const HEADER_BYTES = 5;
-const ROUTING_PREFIX_BYTES = 10; // an upper bound on the payload bytes that routing reads
+const CHANNEL_ID_BYTES = 2;
 const MAX_PIECES = 256; // per frame; a peer could otherwise make each byte of a frame a separate object
 // Each frame costs a few hundred bytes of the heap. A socket's chunk of 64 KiB completes at most 13,108 frames.
 const MAX_FRAMES_PER_CHUNK = 16_384;
-const HELLO_HEAD_BYTES = 5; // version, PID count (always 0) and channel count
-const HELLO_CHANNEL_BYTES = 11;
+const MAX_UNTRUSTED_MESSAGE_BYTES = 2048; // the largest is the HELLO of a deputy with 64 channels
 /** The protocol's maximum frame length. A larger length means that the stream is out of sync. */
 export const MAX_FRAME_BYTES = 1 << 20;
 
@@ -84,10 +84,12 @@ export class ReceivedFrame implements Frame {
     return (this.pieces.length === 1 ? first : Buffer.concat(this.pieces)).subarray(HEADER_BYTES);
   }
 
-  /** A view with enough of the payload to route the frame. Avoids concatenating the pieces where possible. */
+  /** A view with enough of the payload to route the frame. Avoids concatenating the pieces of stream data. */
   get routingPrefix(): Frame {
     const [first] = this.pieces;
-    return first === undefined || first.length < HEADER_BYTES + ROUTING_PREFIX_BYTES
+    return !CHANNEL_FRAMES.has(this.type) ||
+      first === undefined ||
+      first.length < HEADER_BYTES + CHANNEL_ID_BYTES
       ? this
       : { type: this.type, payload: first.subarray(HEADER_BYTES) };
   }
@@ -164,10 +166,44 @@ export function isEndToEnd(frame: Frame): boolean {
  */
 export type Route = { readonly channel: number } | { readonly pid: number } | 'all';
 
-/** Determines which deputy must receive a frame from a shim. */
-export function routeOf(frame: Frame): Route {
-  if (SHIM_CHANNEL_FRAMES.has(frame.type)) return { channel: frame.payload.readUInt16LE(0) };
-  return SHIM_PROCESS_FRAMES.has(frame.type) ? { pid: frame.payload.readUInt32LE(0) } : 'all';
+/**
+ * Decodes a message of a deputy or a shim that the agent checks and then forwards unchanged. Returns undefined
+ * unless the payload is the canonical encoding of a message, which is the encoding that the C programs produce.
+ * protobufjs and protobuf-c read some other encodings differently, such as an overlong number, so the receiver
+ * could see another PID than the agent has checked.
+ */
+function decodeUntrusted<Name extends keyof Outputs>(name: Name, payload: Buffer): Outputs[Name] | undefined {
+  if (payload.length > MAX_UNTRUSTED_MESSAGE_BYTES) return undefined;
+  try {
+    const message = decodeControl(name, payload);
+    return encodeControl(name, message as never).equals(payload) ? message : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Determines which deputy must receive a frame from a shim. Returns undefined if the frame is malformed, or if
+ * no shim sends frames of that type to deputies.
+ */
+export function routeOf(frame: Frame): Route | undefined {
+  if (frame.type === FRAME.hello) return 'all';
+  const { type, payload } = frame;
+  if (CHANNEL_FRAMES.has(type))
+    return payload.length < CHANNEL_ID_BYTES ? undefined : { channel: payload.readUInt16LE(0) };
+  const name = SHIM_PROCESS_MESSAGES.get(type);
+  const message = name && decodeUntrusted(name, payload);
+  return message && { pid: message.pid };
+}
+
+/**
+ * Whether the shim of a tree may send this frame. A shim may refer only to the tree's `pids`. The message of an
+ * allowed frame other than HELLO can be decoded without an error.
+ */
+export function isAllowedFromShim(frame: Frame, pids: readonly number[]): boolean {
+  if (frame.type === FRAME.lease) return decodeUntrusted('LeaseRenewal', frame.payload) !== undefined;
+  const route = routeOf(frame);
+  return route !== undefined && (route === 'all' || !('pid' in route) || pids.includes(route.pid));
 }
 
 /**
@@ -180,21 +216,12 @@ export function isAllowedFromDeputy(
   pid: number,
   ownsChannel: (channel: number) => boolean,
 ): boolean {
-  if (frame.type === FRAME.hello) return helloChannels(frame.payload)?.every(ownsChannel) === true;
-  const { payload } = frame.routingPrefix;
-  if (DEPUTY_CHANNEL_FRAMES.has(frame.type))
-    return payload.length >= 2 && ownsChannel(payload.readUInt16LE(0));
-  return DEPUTY_PROCESS_FRAMES.has(frame.type) && payload.length >= 8 && payload.readUInt32LE(4) === pid;
-}
-
-// Returns the channels in a deputy's HELLO, or undefined if the payload is not a valid HELLO from a deputy.
-function helloChannels(payload: Buffer): number[] | undefined {
-  if (payload.length < HELLO_HEAD_BYTES || payload.readUInt16LE(1) !== 0) return undefined;
-  const count = payload.readUInt16LE(3);
-  if (payload.length < HELLO_HEAD_BYTES + count * HELLO_CHANNEL_BYTES) return undefined;
-  return Array.from({ length: count }, (_, index) =>
-    payload.readUInt16LE(HELLO_HEAD_BYTES + index * HELLO_CHANNEL_BYTES),
-  );
+  const { type, payload } = frame.routingPrefix;
+  if (DEPUTY_CHANNEL_FRAMES.has(type))
+    return payload.length >= CHANNEL_ID_BYTES && ownsChannel(payload.readUInt16LE(0));
+  if (DEPUTY_PROCESS_FRAMES.has(type)) return decodeUntrusted('RelayedSignal', payload)?.pid === pid;
+  const hello = type === FRAME.hello ? decodeUntrusted('StreamHello', payload) : undefined;
+  return hello?.signalCounts.length === 0 && hello.streams.every(({ channel }) => ownsChannel(channel));
 }
 
 /**
@@ -225,11 +252,6 @@ export function encodeRefused(permanent: boolean | 'killed', message: string): B
 export function readRefused({ payload }: Frame): { permanent: boolean | 'killed'; message: string } {
   const kind = payload.readUInt8(0);
   return { permanent: kind === 2 ? 'killed' : kind !== 0, message: payload.subarray(1).toString() };
-}
-
-/** Decodes the PID and wait status of an EXIT frame. */
-export function readExit(frame: Frame): { pid: number; status: number } {
-  return { pid: frame.payload.readUInt32LE(0), status: frame.payload.readUInt32LE(4) };
 }
 
 /** Formats a waitpid(2) status as "exit status 3" or "signal 9". */

@@ -3,17 +3,16 @@
 // shim or a deputy must be safe to route, and must name only the sender's own process.
 //
 // Covers: agent/cluster/rpc/grpc-framing.ts agent/platform/wire/frames.ts
-// Explores: agent/migration/trees/relay-window.ts
 import assert from 'node:assert/strict';
 import { MessageSplitter } from '../../../agent/cluster/rpc/grpc-framing';
-import { isAllowedFromShim } from '../../../agent/migration/trees/relay-window';
+import { decodeControl } from '../../../agent/platform/wire/control';
 import {
   encodeFrame,
   FRAME,
   FrameReader,
   isAllowedFromDeputy,
+  isAllowedFromShim,
   isEndToEnd,
-  readExit,
   readJoin,
   readRefused,
   routeOf,
@@ -22,6 +21,7 @@ import {
 import { FuzzInput, unlessRejected, type FuzzTarget } from '../input';
 
 const [PID, CHANNEL] = [1, 1];
+const PID_FIELD = [0x08, PID]; // starts every message about a process
 const MAX_MESSAGE_BYTES = 1000;
 const TRUNCATED = /^RangeError.*(out of range|outside buffer)/; // the relay's socket then closes
 
@@ -55,10 +55,13 @@ function checkFrame(frame: ReceivedFrame): void {
   if (isEndToEnd(frame) && isAllowedFromShim(routingPrefix, [PID])) {
     const route = routeOf(routingPrefix);
     assert.deepEqual(route, routeOf(frame));
-    if (route !== 'all' && 'pid' in route) assert.equal(readExit(frame).pid, PID);
+    if (typeof route === 'object' && 'pid' in route) assert.deepEqual([...payload.subarray(0, 2)], PID_FIELD);
   }
   if (isAllowedFromDeputy(frame, PID, (channel) => channel === CHANNEL) && type !== FRAME.hello)
-    assert(isEndToEnd(frame) && (payload.readUInt16LE(0) === CHANNEL || payload.readUInt32LE(4) === PID));
+    assert(
+      isEndToEnd(frame) &&
+        (payload.readUInt16LE(0) === CHANNEL || decodeControl('RelayedSignal', payload).pid === PID),
+    );
   unlessRejected(TRUNCATED, () => [readRefused(frame), readJoin(frame)]);
 }
 

@@ -109,7 +109,7 @@ describe('a stopped deputy whose guest has exited', () => {
   function createTreeAfterExit(pid: number, status: number, record: object): RemoteTree {
     const relay = Object.assign(new EventEmitter(), { send: () => true });
     const tree = createTree({ pid: PID, pids: [pid], ...record }, {}, relay);
-    const payload = Buffer.from(Uint32Array.of(pid, status).buffer);
+    const payload = encodeControl('ProcessStatus', { pid, waitStatus: status });
     tree.resume();
     for (const type of [FRAME.joined, FRAME.exit])
       relay.emit('frame', new ReceivedFrame(type, [encodeFrame(type, payload)]));
