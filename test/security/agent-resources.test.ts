@@ -48,8 +48,8 @@ test.each([
 });
 
 test.each([
-  ['the number of its strings', Array<string>(400_000).fill('')],
-  ['strings that take two bytes per character', Array<string>(40).fill(`${'a'.repeat(100_000)}\u20ac`)],
+  ['the number of its strings', Array<string>(100_000).fill('')],
+  ['strings that take two bytes per character', Array<string>(10).fill(`${'a'.repeat(100_000)}\u20ac`)],
 ])('charges a remote exec for %s', async (_title, args) => {
   const claims = encodeControl('LaunchClaims', launchClaims({ program: programState({ args }) }));
   const client = {
@@ -60,8 +60,8 @@ test.each([
     readBytes: () => claims,
   };
   const result = await new LaunchQuota().during(1000, (reserve) => {
-    reserve(24 << 20); // leaves 8 MiB, at least twice the size of the message
-    return receiveProgram(client as never, process.pid, { uid: 1000 } as never, reserve);
+    reserve(30 << 20); // leaves 2 MiB, at least twice the size of the message
+    return receiveProgram(client as never, process.pid, { uid: 1000, limitsUid: 1000 } as never, reserve);
   });
   expect(result).toMatchObject({
     error: { code: 'launch-quota-exceeded' },

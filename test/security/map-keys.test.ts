@@ -53,7 +53,7 @@ test.each(['groupNames', 'environment'])(
       callUnary(session, '/krg.Tasks/Launch', chunkWith(map, count));
     try {
       expect(await launch(LIMIT)).toMatchObject({ status: 0 });
-      expect(await launch(LIMIT + 1)).toMatchObject({ details: 'Error deserializing request' });
+      expect(await launch(LIMIT + 1)).toMatchObject({ details: TOO_MANY });
     } finally {
       session.destroy();
       service.close();

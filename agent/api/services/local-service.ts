@@ -39,7 +39,7 @@ import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { Restarts } from '../../checkpoint/restarts';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
-import { scanRequests } from './scan-requests';
+import { decodeInTurns, deferDecoding, scanRequests } from './decode-requests';
 import { limitRunningHandlers } from './running-handlers';
 import { limitLocalCalls } from '../../cluster/rpc/heap-shares';
 import { limitOpenCalls } from '../../cluster/rpc/open-calls';
@@ -51,7 +51,7 @@ import { FrameFilter } from '../../cluster/rpc/frame-filter';
 
 const SERVER_OPTIONS = {
   interceptors: [guardMessages('Local'), guardMessages('Tasks')],
-  'grpc.max_receive_message_length': 1 << 20, // enough to signal 60,000 PIDs
+  'grpc.max_receive_message_length': 1 << 20,
   'grpc.max_send_message_length': 64 << 20,
   'grpc.max_concurrent_streams': 100,
   'grpc.enable_channelz': 0,
@@ -227,7 +227,7 @@ export class LocalService {
       socket,
       this.factories
         .flatMap((factory) => factory(caller, disconnected))
-        .map((boundService) => withCallerLimits(boundService, caller, this.budget)),
+        .map((boundService) => withCallerLimits(scanRequests(boundService), caller, this.budget)),
       `user ${caller.limitsUid}`,
       caller.limitsUid,
     );
@@ -237,7 +237,7 @@ export class LocalService {
   refuse(socket: Socket, message: string): void {
     const { service } = definition.krg.Local;
     const handlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: message });
-    this.startServer(socket, [{ service, handlers }], 'rejected connection');
+    this.startServer(socket, [scanRequests({ service, handlers })], 'rejected connection');
   }
 
   private startServer(
@@ -247,12 +247,13 @@ export class LocalService {
     uid?: number,
   ): void {
     const interceptors = [
+      decodeInTurns(caller),
       limitLocalCalls(uid ?? 0),
       limitOpenCalls(() => uid),
       ...SERVER_OPTIONS.interceptors,
     ];
     const server = new Server({ ...SERVER_OPTIONS, interceptors });
-    addServices(server, services.map(scanRequests), caller);
+    addServices(server, services.map(deferDecoding), caller);
     this.servers.add(server);
     socket.once('close', () => {
       this.servers.delete(server);

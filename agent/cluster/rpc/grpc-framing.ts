@@ -126,8 +126,11 @@ function chargeStream(
   stream.once('close', () => splitter.close());
 }
 
-/** Returns the stream of a call. `call` is the argument of a server's first interceptor. */
-export const http2StreamOf = (call: object): Http2Stream => (call as { stream: Http2Stream }).stream;
+/** Returns the stream of a call. `call` is the argument of a server's interceptor. */
+export function http2StreamOf(call: object): Http2Stream {
+  const { stream, nextCall } = call as { stream?: Http2Stream; nextCall: object };
+  return stream ?? http2StreamOf(nextCall);
+}
 
 /** Charges a call's incomplete requests to `sender`. `call` is the argument of a server's first interceptor. */
 export function chargeIncompleteRequests(call: object, sender: Sender, isStreaming: boolean): void {

@@ -96,7 +96,7 @@ const LOCAL_REPLIES = new HeapPool({
 
 /**
  * Creates the interceptor that charges a local user for the largest request of each call, and for a unary call's reply,
- * until the call's stream has closed. A streaming handler limits its own queue. Must be the server's first interceptor.
+ * until the call's stream has closed. A streaming handler limits its own queue.
  * call-account.ts charges the callers on other machines.
  *
  * @param uid 0 (root) is exempt

@@ -30,9 +30,14 @@ export function encodeControl<Name extends keyof Inputs>(name: Name, message: In
 }
 
 // Counts tags, lengths and numbers, because a user's message of a few megabytes could otherwise become millions
-// of objects. No message that fits in one frame reaches the limit.
+// of objects.
 class BoundedReader extends NameReader {
-  private varintsLeft = 1 << 20;
+  constructor(
+    payload: Buffer,
+    private varintsLeft: number,
+  ) {
+    super(payload);
+  }
 
   override uint32(): number {
     if (--this.varintsLeft < 0) throw new Error('the message has too many fields');
@@ -40,10 +45,18 @@ class BoundedReader extends NameReader {
   }
 }
 
-/** Decodes a message. Throws if the payload is malformed, lacks a required field, or has too many fields. */
-export function decodeControl<Name extends keyof Outputs>(name: Name, payload: Buffer): Outputs[Name] {
+/**
+ * Decodes a message. Throws if the payload is malformed, lacks a required field, or has too many fields.
+ *
+ * @param maxVarints the limit on tags, lengths and numbers; no message that fits in one frame reaches the default
+ */
+export function decodeControl<Name extends keyof Outputs>(
+  name: Name,
+  payload: Buffer,
+  maxVarints = 1 << 20,
+): Outputs[Name] {
   const type = root.get(name) as Type;
-  return type.toObject(type.decode(new BoundedReader(payload)), FORMAT) as Outputs[Name];
+  return type.toObject(type.decode(new BoundedReader(payload, maxVarints)), FORMAT) as Outputs[Name];
 }
 
 /** Splits an unsigned 64-bit number into the halves of a Bits64 message. */

@@ -24,10 +24,13 @@ export interface ProgramSpec extends VerifiedLaunch {
   readonly path: string;
 }
 
-/** Returns undefined if the message is malformed, has no arguments, or has a string that C would truncate. */
+// A tag and a length for each of the 65,536 arguments and 65,536 variables that a target accepts, and the other fields.
+const MAX_CLAIMS_VARINTS = 300_000;
+
+/** Returns undefined if the message is malformed or too long, has no arguments, or has a string that C would truncate. */
 export function decodeClaims(bytes: Buffer): LaunchClaims__Output | undefined {
   try {
-    const claims = decodeControl('LaunchClaims', bytes);
+    const claims = decodeControl('LaunchClaims', bytes, MAX_CLAIMS_VARINTS);
     const { args, file = '', environment, directories } = claims.program;
     const hasNul = [args, [file], environment, directories].some((texts) =>
       texts.some((text) => text.includes('\0')),

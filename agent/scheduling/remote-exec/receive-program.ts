@@ -5,8 +5,9 @@ import { decodeClaims, summarizeProgram, type ProgramSpec } from './program';
 import { withKernelCredentials } from '../../platform/native/program-credentials';
 import { decodeControl } from '../../platform/wire/control';
 import { FRAME } from '../../platform/wire/frames';
-import type { Caller } from '../../platform/native/peer-credentials';
+import type { LocalCaller } from '../../platform/native/peer-credentials';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
+import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import { hasMemoryFor } from '../../cluster/rpc/heap-guard';
 import { estimateHeapBytes } from '../../cluster/rpc/heap-shares';
 import type { Reserve } from './launch-quota';
@@ -24,7 +25,7 @@ const LAUNCH_OVERHEAD_BYTES = 32 << 10; // also limits the number of launches wi
 export async function receiveProgram(
   client: RunClient,
   outerPid: number,
-  caller: Caller,
+  caller: LocalCaller,
   reserve: Reserve,
 ): Promise<Result<ProgramSpec>> {
   const frame = await client.readFrame(RECEIVE_TIMEOUT_MS, true);
@@ -32,6 +33,7 @@ export async function receiveProgram(
   if (!hasMemoryFor(bytes, false) || !reserve(bytes + LAUNCH_OVERHEAD_BYTES))
     return refuse('launch-quota-exceeded', { uid: caller.uid });
   const text = await client.readBytes(bytes, RECEIVE_TIMEOUT_MS);
+  await awaitUserTurn(caller.limitsUid); // a user can complete many descriptions at once
   const kernel = readProcessSnapshot(outerPid);
   const claims = text === undefined ? undefined : decodeClaims(text);
   if (claims === undefined || kernel === undefined) return refuse('launch-description-invalid');

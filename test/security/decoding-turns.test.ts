@@ -1,0 +1,110 @@
+// Tests that a local user cannot stall the agent with requests that are costly to decode. One request has a limit
+// on its values, and requests that arrive together are decoded in separate turns of the event loop. Needs no lab.
+import { once } from 'node:events';
+import { connect as connectHttp, type ClientHttp2Session } from 'node:http2';
+import { connect, createServer } from 'node:net';
+import { join } from 'node:path';
+import type { ServerDuplexStream, ServiceDefinition } from '@grpc/grpc-js';
+import { LocalService } from '../../agent/api/services/local-service';
+import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';
+import { encodeControl } from '../../agent/platform/wire/control';
+import { FRAME } from '../../agent/platform/wire/frames';
+import { decodeClaims } from '../../agent/scheduling/remote-exec/program';
+import { receiveProgram } from '../../agent/scheduling/remote-exec/receive-program';
+import { packageDefinition } from '../../proto';
+import { launchClaims, programState } from '../helpers/launch-claims';
+import { callUnary } from '../helpers/peer-server';
+import { scratchDirectory } from '../helpers/scratch';
+
+const TASKS = packageDefinition['krg.Tasks'] as ServiceDefinition;
+const LOCAL = packageDefinition['krg.Local'] as ServiceDefinition;
+const scratch = scratchDirectory();
+const cleanups: (() => void)[] = [];
+let turn = 0;
+
+beforeEach(() => {
+  let ticker: NodeJS.Immediate;
+  const tick = (): void => void (ticker = setImmediate(() => (turn++, tick())));
+  tick();
+  cleanups.push(() => clearImmediate(ticker));
+});
+afterEach(() => cleanups.splice(0).forEach((cleanup) => cleanup()));
+afterAll(() => scratch.remove());
+
+/** Connects as a user to a service whose Launch calls `onChunk`, and whose Control does nothing. */
+async function connectAsUser(onChunk = (): void => undefined): Promise<ClientHttp2Session> {
+  const Launch = (stream: ServerDuplexStream<unknown, unknown>): unknown =>
+    stream.on('data', () => (onChunk(), stream.end()));
+  const Control = (_call: unknown, respond: (error: null, reply: object) => void): void => respond(null, {});
+  const service = new LocalService(() => [
+    { service: TASKS, handlers: { Launch } },
+    { service: LOCAL, handlers: { Control } },
+  ]);
+  const path = join(scratch.path, 'socket');
+  const caller = uncheckedCaller({ uid: 1000, gid: 1000, pid: 0 });
+  const server = createServer((socket) => service.serve(socket, caller)).listen(path);
+  await once(server, 'listening');
+  const session = connectHttp('http://krgd', { createConnection: () => connect(path) });
+  cleanups.push(() => (session.destroy(), service.close(), server.close()));
+  return session;
+}
+
+const chunkWithArguments = (count: number): Buffer =>
+  TASKS['Launch']!.requestSerialize({ start: { args: Array<string>(count).fill('') } });
+
+test('decodes the chunks of concurrent launches in separate turns', async () => {
+  const turns = new Set<number>();
+  const session = await connectAsUser(() => void turns.add(turn));
+  await Promise.all(
+    Array.from({ length: 20 }, () => callUnary(session, '/krg.Tasks/Launch', chunkWithArguments(1))),
+  );
+  expect(turns.size).toBe(20);
+});
+
+test('limits the values of a request', async () => {
+  const session = await connectAsUser();
+  const launch = (count: number): Promise<unknown> =>
+    callUnary(session, '/krg.Tasks/Launch', chunkWithArguments(count));
+  expect(await launch(65_536)).toMatchObject({ status: 0 });
+  expect(await launch(200_000)).toMatchObject({ details: 'the message has more than 120000 values' });
+});
+
+test('does not scan a request beyond the rate limit', async () => {
+  const session = await connectAsUser();
+  const malformed = Buffer.alloc(1_000_000, 0x07); // an unsupported wire type
+  const replies = await Promise.all(
+    Array.from({ length: 30 }, () => callUnary(session, '/krg.Local/Control', malformed)),
+  );
+  expect(replies).toContainEqual(
+    expect.objectContaining({ details: expect.stringContaining('rate limit') as string }),
+  );
+});
+
+const claimsWithArguments = (count: number): Buffer =>
+  encodeControl(
+    'LaunchClaims',
+    launchClaims({ program: programState({ args: Array<string>(count).fill('') }) }),
+  );
+
+test('decodes the descriptions of concurrent remote execs in separate turns', async () => {
+  const claims = claimsWithArguments(1);
+  const client = {
+    readFrame: () => ({
+      type: FRAME.runProgram,
+      payload: encodeControl('ProgramSize', { bytes: claims.length }),
+    }),
+    readBytes: () => claims,
+  };
+  const turns = new Set<number>();
+  const receive = async (): Promise<unknown> => {
+    await receiveProgram(client as never, process.pid, { uid: 1000, limitsUid: 1000 } as never, () => true);
+    return turns.add(turn);
+  };
+  await Promise.all(Array.from({ length: 20 }, receive));
+  expect(turns.size).toBe(20);
+});
+
+test("limits the strings of a remote exec's description", () => {
+  expect(decodeClaims(claimsWithArguments(2 * 65_536))).toBeDefined();
+  expect(decodeClaims(claimsWithArguments(200_000))).toBeUndefined();
+});
