@@ -89,6 +89,16 @@ static bool are_strings_equal(const struct process_image *image, uint64_t left, 
     return strcmp(texts[0], texts[1]) == 0;
 }
 
+/* krgrun resolves the path again. By then, /proc/self/exe is krgrun, and a descriptor may have been closed.
+ */
+static bool has_stable_path(const struct process_image *image) {
+    char start[sizeof "/dev/fd/"] = "";
+    if (pread(image->memory, start, sizeof start - 1, (off_t)image->file) <= 0)
+        return fail_redirect("cannot read the program's path");
+    return (strncmp(start, "/proc/", strlen("/proc/")) != 0 && strcmp(start, "/dev/fd/") != 0) ||
+           fail_redirect("the program was executed through /proc or /dev/fd");
+}
+
 /*
  * Returns the index in argv at which the original command starts. For a script, the kernel has inserted the
  * interpreter and at most one interpreter argument before the script's path. Returns image->count if the path
@@ -146,7 +156,7 @@ bool prepare_krgrun_execve(pid_t pid, bool is_script, const char *krgrun,
     image->memory = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC);
     if (image->memory < 0) return fail_redirect("cannot open the program's memory: %m");
     image->stack = registers->rsp;
-    bool ok = read_auxv(image, pid) && read_arguments(image);
+    bool ok = read_auxv(image, pid) && has_stable_path(image) && read_arguments(image);
     uint64_t first = ok ? first_argument_index(image, is_script) : 0;
     if (ok && first >= image->count) ok = fail_redirect("the script's interpreter is itself a script");
     ok = ok && write_execve_call(image, first, krgrun, registers);

@@ -11,11 +11,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { EXIT_NOT_EXECUTABLE = 126, EXIT_NOT_FOUND = 127 };
 
 void exec_file_or_die(const char *file, char **command) {
+    struct stat target, self;
+    if (stat(file, &target) == 0 && stat("/proc/self/exe", &self) == 0 && target.st_dev == self.st_dev &&
+        target.st_ino == self.st_ino)
+        die(EXIT_NOT_EXECUTABLE,
+            "%s leads through /proc/self/exe, which no longer names the program. Run the program by its own path, or without DISTANT_FORK.",
+            file);
     execv(file, command);
     if (errno == ENOENT) die(EXIT_NOT_FOUND, "%s: command not found", file);
     die(EXIT_NOT_EXECUTABLE, "%s: %m", file);

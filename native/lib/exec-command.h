@@ -13,7 +13,8 @@ _Noreturn void exec_or_die(char **command);
 
 /*
  * Executes `file` with the argument list `command`, without searching PATH. On failure, prints an error and
- * exits with 127 (not found) or 126 (not executable).
+ * exits with 127 (not found) or 126 (not executable). Also fails if `file` is the calling program, which
+ * would take the arguments of `command` for its own.
  */
 _Noreturn void exec_file_or_die(const char *file, char **command);
 

@@ -1,6 +1,6 @@
 // Tests that krg-exec-watch redirects programs to krgrun, with both orders of attach and execve (see
 // native/exec-watch/tracer.c). Use scripts/vm to run this file on a real Linux 6.1.
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
 
@@ -36,6 +36,20 @@ test('redirects a program while the redirect of another program is blocked', () 
   }
 });
 
+test('krgrun does not take the argument of a program that has executed /proc/self/exe for a command', () => {
+  const krgrun = join(__dirname, '../../native/build/krgrun');
+  const argv = ['--distant', '/proc/self/exe', '--', 'program', 'echo', 'executed'];
+  // The tmpfs hides any agent of this machine.
+  const script = 'mount -t tmpfs none /run; exec "$@"';
+  expect(
+    spawnSync('unshare', ['-m', 'sh', '-ec', script, 'sh', krgrun, ...argv], { encoding: 'utf8' }),
+  ).toMatchObject({
+    status: 126,
+    stdout: '',
+    stderr: expect.stringContaining('no longer names the program') as string,
+  });
+});
+
 test.each([
   ['on this kernel', []],
   ['on a kernel that reports a version before 6.8', ['--uname-2.6']],
@@ -56,7 +70,8 @@ test.each([
       'script c': localScripts = 0,
       ...others
     } = JSON.parse(output) as Record<string, number>;
-    expect(others).toEqual({ 'status 127': ROUNDS });
+    // A path through /proc or /dev/fd could lead krgrun to another file, so such a program stays at home.
+    expect(others).toEqual({ 'status 127': ROUNDS, 'magic link': 2 * ROUNDS });
     expect([redirectedPrograms + localPrograms, redirectedScripts + localScripts]).toEqual([ROUNDS, ROUNDS]);
     expect(Math.min(redirectedPrograms, redirectedScripts)).toBeGreaterThan(0);
   } finally {
