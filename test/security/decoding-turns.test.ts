@@ -4,8 +4,10 @@ import { once } from 'node:events';
 import { connect as connectHttp, type ClientHttp2Session } from 'node:http2';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ServerDuplexStream, ServiceDefinition } from '@grpc/grpc-js';
 import { LocalService } from '../../agent/api/services/local-service';
+import type { ServiceBinding } from '../../agent/cluster/rpc/handlers';
 import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';
 import { encodeControl } from '../../agent/platform/wire/control';
 import { FRAME } from '../../agent/platform/wire/frames';
@@ -31,15 +33,13 @@ beforeEach(() => {
 afterEach(() => cleanups.splice(0).forEach((cleanup) => cleanup()));
 afterAll(() => scratch.remove());
 
-/** Connects as a user to a service whose Launch calls `onChunk`, and whose Control does nothing. */
-async function connectAsUser(onChunk = (): void => undefined): Promise<ClientHttp2Session> {
-  const Launch = (stream: ServerDuplexStream<unknown, unknown>): unknown =>
-    stream.on('data', () => (onChunk(), stream.end()));
+/** Connects as a user to a service with the given Launch, and with a Control that does nothing. */
+async function connectAsUser(
+  Launch = (stream: ServerDuplexStream<unknown, unknown>): unknown => stream.on('data', () => stream.end()),
+): Promise<ClientHttp2Session> {
   const Control = (_call: unknown, respond: (error: null, reply: object) => void): void => respond(null, {});
-  const service = new LocalService(() => [
-    { service: TASKS, handlers: { Launch } },
-    { service: LOCAL, handlers: { Control } },
-  ]);
+  const tasks: ServiceBinding = { service: TASKS, handlers: { Launch } };
+  const service = new LocalService(() => [tasks, { service: LOCAL, handlers: { Control } }]);
   const path = join(scratch.path, 'socket');
   const caller = uncheckedCaller({ uid: 1000, gid: 1000, pid: 0 });
   const server = createServer((socket) => service.serve(socket, caller)).listen(path);
@@ -53,12 +53,17 @@ const chunkWithArguments = (count: number): Buffer =>
   TASKS['Launch']!.requestSerialize({ start: { args: Array<string>(count).fill('') } });
 
 test('decodes the chunks of concurrent launches in separate turns', async () => {
-  const turns = new Set<number>();
-  const session = await connectAsUser(() => void turns.add(turn));
-  await Promise.all(
-    Array.from({ length: 20 }, () => callUnary(session, '/krg.Tasks/Launch', chunkWithArguments(1))),
-  );
-  expect(turns.size).toBe(20);
+  const turns: number[] = [];
+  let handlers = 0;
+  const session = await connectAsUser((stream) => (handlers++, stream.on('data', () => turns.push(turn))));
+  const chunk = chunkWithArguments(1);
+  const message = Buffer.concat([Buffer.from([0, 0, 0, 0, chunk.length]), chunk]);
+  const headers = { ':method': 'POST', ':path': '/krg.Tasks/Launch', 'content-type': 'application/grpc' };
+  const streams = Array.from({ length: 20 }, () => session.request(headers).on('error', () => undefined));
+  while (handlers < streams.length) await nextTurn(); // the handlers start in turns too
+  for (const stream of streams) stream.write(message);
+  while (turns.length < streams.length) await nextTurn();
+  expect(new Set(turns).size).toBe(streams.length);
 });
 
 test('limits the values of a request', async () => {
