@@ -15,6 +15,8 @@ import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { encodeControl } from '../../agent/platform/wire/control';
 import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
+import { Throttle } from '../../agent/platform/daemon/throttle';
+import { FramedSocket } from '../../agent/platform/native/framed-socket';
 import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';
 import { eventually } from '../helpers/eventually';
 import { scratchDirectory } from '../helpers/scratch';
@@ -123,6 +125,37 @@ test("stops reading a deputy's frames while the user's budget is overdrawn", asy
   } finally {
     deputy.kill();
   }
+});
+
+describe("a user's streams that each complete a slow message at once", () => {
+  const block = (): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 25);
+
+  test('handle one message of a task per turn, and lose none', async () => {
+    const handled: string[] = [];
+    for (const name of ['a', 'b', 'c']) {
+      const throttle = new Throttle(budgetOfUser(51_208) as PeerBudget, () => undefined);
+      throttle.run(() => (block(), handled.push(`${name} message`)));
+      throttle.run(() => handled.push(`${name} exit`));
+    }
+    expect(handled).toEqual(['a message']);
+    await until(() => handled.length === 6);
+    for (const name of ['a', 'b', 'c'])
+      expect(handled.filter((entry) => entry.startsWith(name))).toEqual([`${name} message`, `${name} exit`]);
+  });
+
+  test('handle one frame of a deputy per turn, and lose none', async () => {
+    let frames = 0;
+    const sockets = [fakeSocket(), fakeSocket(), fakeSocket()];
+    for (const socket of sockets)
+      new FramedSocket(socket as never)
+        .on('frame', () => (block(), frames++))
+        .chargeTo(budgetOfUser(51_209) as PeerBudget);
+    await nextTurn();
+    for (const socket of sockets) socket.push(encodeFrame(FRAME.ping));
+    await nextTurn();
+    expect(frames).toBe(1);
+    await until(() => frames === 3);
+  });
 });
 
 test("stops reading a task's output while the user's budget is overdrawn", async () => {

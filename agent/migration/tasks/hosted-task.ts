@@ -83,6 +83,7 @@ export class HostedTask {
   private stateBytes = 0;
   private overdueSinceMs: number | undefined;
   private runner: TaskRunner | undefined;
+  private throttle: Throttle | undefined;
   private unsentBytes = 0; // queued for the home node since the connection fell behind
   private isClosed = false;
   private isPreparing = false;
@@ -234,7 +235,8 @@ export class HostedTask {
         this.finalMessage = signal === undefined ? { kind: 'failed' } : { kind: 'ended', signal };
       else this.send({ kind: 'refused', text: message });
     });
-    runner.on('exit', (code, signal) => this.reportExit(code, signal)); // the runner emits `exit` after all output was read
+    // The runner emits `exit` after all output was read, but that output may still wait for the budget.
+    runner.on('exit', (code, signal) => handle(() => this.reportExit(code, signal)));
     runner.process.stdout?.on('data', (data: Buffer) => handle(() => this.send({ kind: 'output', data })));
     runner.process.stderr?.on('data', (data: Buffer) => {
       if (this.startupError.length < MAX_STARTUP_ERROR_CHARS)
@@ -249,6 +251,7 @@ export class HostedTask {
     const budget = this.environment.runAsCommand === undefined ? undefined : budgetOfUser(uid);
     if (budget === undefined) return (work) => work();
     const throttle: Throttle = new Throttle(budget, () => this.setOutputPaused('budget', throttle.isPaused));
+    this.throttle = throttle;
     return (work) => throttle.run(work);
   }
 
@@ -290,6 +293,7 @@ export class HostedTask {
   close(): void {
     this.isClosed = true;
     this.chunks.close();
+    this.throttle?.discard();
     this.runner?.discard();
   }
 }

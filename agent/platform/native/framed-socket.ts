@@ -42,7 +42,8 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   // not fit into the time slice therefore go back into the socket, which the throttle has paused.
   private receive(chunk: Buffer): void {
     const emitFrames = (hasTime: () => boolean): number => this.emitFrames(chunk, hasTime);
-    const consumed = this.throttle?.runSlice(emitFrames) ?? emitFrames(() => true);
+    const consumed =
+      this.throttle === undefined ? emitFrames(() => true) : (this.throttle.runSlice(emitFrames) ?? 0);
     countForwardedBytes(consumed);
     if (consumed < chunk.length) this.socket.unshift(chunk.subarray(consumed));
   }
