@@ -143,6 +143,22 @@ describe("a user's streams that each complete a slow message at once", () => {
       expect(handled.filter((entry) => entry.startsWith(name))).toEqual([`${name} message`, `${name} exit`]);
   });
 
+  test('rest after a very slow message, although the next turn has begun', async () => {
+    const throttle = new Throttle(budgetOfUser(51_210) as PeerBudget, () => undefined);
+    let nowMs = performance.now();
+    const clock = jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
+    const next = jest.fn();
+    try {
+      throttle.run(() => (nowMs += 100));
+      await nextTurn();
+      throttle.run(next);
+      expect(next).not.toHaveBeenCalled();
+    } finally {
+      clock.mockRestore();
+    }
+    await until(() => next.mock.calls.length > 0);
+  });
+
   test('handle one frame of a deputy per turn, and lose none', async () => {
     let frames = 0;
     const sockets = [fakeSocket(), fakeSocket(), fakeSocket()];

@@ -5,6 +5,7 @@
 // one costly message on each stream at once, and stall the agent for their total cost.
 
 const SLICE_MS = 20;
+const MAX_REST_MS = 1000; // a relay must still answer pings in time
 const NEGLIGIBLE_MS = 5; // so little use is carried into later turns, which saves a callback for most turns
 
 /** The part of a budget (agent/cluster/rpc/peer-budget.ts) that a throttle needs. */
@@ -13,16 +14,27 @@ export interface TimeBudget {
   delayMs(): number;
 }
 
-/** The elapsed time that a budget's streams have used in this turn of the event loop. */
+/**
+ * The elapsed time that a budget's streams have used in this turn of the event loop. After a slow message, the
+ * streams rest for as long as the message took, because another caller's request needs several turns.
+ */
 class TurnSlice {
   private usedMs = 0;
   private isResetScheduled = false;
+  private restEndMs = 0;
 
-  get leftMs(): number {
-    return SLICE_MS - this.usedMs;
+  /** Returns for how long the streams must still rest. Zero or negative if they need not. */
+  restMs(nowMs: number): number {
+    return this.restEndMs - nowMs;
   }
 
-  use(ms: number): void {
+  leftMs(nowMs: number): number {
+    return this.restMs(nowMs) > 0 ? 0 : SLICE_MS - this.usedMs;
+  }
+
+  use(startMs: number, endMs: number): void {
+    const ms = endMs - startMs;
+    if (ms > 2 * SLICE_MS) this.restEndMs = endMs + Math.min(ms, MAX_REST_MS);
     this.usedMs += ms;
     if (this.usedMs < NEGLIGIBLE_MS || this.isResetScheduled) return;
     this.isResetScheduled = true;
@@ -65,9 +77,10 @@ export class Throttle {
    * @returns the result of `work`, or undefined if the slice is used up and `work` has not run
    */
   runSlice<Value>(work: (hasTime: () => boolean) => Value): Value | undefined {
-    if (this.slice.leftMs <= 0) return void this.pauseFor(0);
     const startMs = performance.now();
-    const endMs = startMs + (this.budget.delayMs() > 0 ? 0 : this.slice.leftMs);
+    const leftMs = this.slice.leftMs(startMs);
+    if (leftMs <= 0) return void this.pauseFor(0);
+    const endMs = startMs + (this.budget.delayMs() > 0 ? 0 : leftMs);
     let isExpired = false;
     const value = this.measure(() => work(() => !(isExpired = performance.now() >= endMs)), startMs);
     const delayMs = this.budget.delayMs();
@@ -81,7 +94,7 @@ export class Throttle {
   }
 
   private runWaiting(): void {
-    while (this.waiting.length > 0 && this.slice.leftMs > 0 && this.budget.delayMs() === 0)
+    while (this.waiting.length > 0 && this.slice.leftMs(performance.now()) > 0 && this.budget.delayMs() === 0)
       this.measure(this.waiting.shift() as () => void, performance.now());
     const delayMs = this.budget.delayMs();
     if (delayMs > 0 || this.waiting.length > 0) this.pauseFor(delayMs);
@@ -89,16 +102,19 @@ export class Throttle {
 
   private measure<Value>(work: () => Value, startMs: number): Value {
     const value = this.budget.measure(work, 0);
-    this.slice.use(performance.now() - startMs);
+    this.slice.use(startMs, performance.now());
     return value;
   }
 
   private pauseFor(delayMs: number): void {
-    this.timer ??= setTimeout(() => {
-      this.timer = undefined;
-      if (this.waiting.length > 0) this.runWaiting();
-      this.onChange();
-    }, Math.ceil(delayMs)).unref();
+    this.timer ??= setTimeout(
+      () => {
+        this.timer = undefined;
+        if (this.waiting.length > 0) this.runWaiting();
+        this.onChange();
+      },
+      Math.ceil(Math.max(delayMs, this.slice.restMs(performance.now()))),
+    ).unref();
     this.onChange();
   }
 }
