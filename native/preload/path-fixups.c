@@ -211,14 +211,23 @@ int reopen_on_visible_mount(int fd) {
     return is_same ? (int)reopened : fd;
 }
 
+/* CRIU records the owner and mode of the result, so a link or another file in the socket's place is rejected.
+ */
+static long open_socket_path(const char *path) {
+    struct stat file;
+    const long fd = preload_syscall(SYS_open, (long)path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0, 0);
+    if (fd < 0 || (preload_syscall(SYS_fstat, fd, (long)&file, 0, 0) == 0 && S_ISSOCK(file.st_mode)))
+        return fd;
+    preload_syscall(SYS_close, fd, 0, 0, 0);
+    return -ENOENT;
+}
+
 long open_socket_file(int fd) {
     struct sockaddr_un address = {0}, peer;
     socklen_t size = sizeof address - 1;
     int type = 0;
     if (preload_syscall(SYS_getsockname, fd, (long)&address, (long)&size, 0) != 0) return -EPERM;
-    const long file = address.sun_path[0] == '/'
-                          ? preload_syscall(SYS_open, (long)address.sun_path, O_PATH | O_CLOEXEC, 0, 0)
-                          : -EPERM;
+    const long file = address.sun_path[0] == '/' ? open_socket_path(address.sun_path) : -EPERM;
     preload_syscall5(SYS_getsockopt, fd, SOL_SOCKET, SO_TYPE, (long)&type, (long)&(socklen_t){sizeof type});
     if (file >= 0 || (type == SOCK_DGRAM && file != -ENOENT) ||
         preload_syscall(SYS_getpeername, fd, (long)&peer, (long)&size, 0) != 0)

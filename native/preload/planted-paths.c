@@ -90,11 +90,10 @@ int fchownat(int directory, const char *path, uid_t uid, gid_t gid, int flags) {
         may_be_planted(directory, path) ? -EACCES : change_socket(SYS_chown, directory, path, uid, gid));
 }
 
-/* CRIU's mode includes the file type. CRIU passes no flags. */
+/* CRIU changes a mode by path only for a ghost or a socket. The mode's file type is from the images, and
+ * proves nothing. */
 int fchmodat(int directory, const char *path, mode_t mode, int flags) {
     (void)flags;
     if (is_ghost_path(path)) return (int)preload_set_errno(change_ghost(SYS_chmod, directory, path, mode, 0));
-    return (int)preload_set_errno(S_ISSOCK(mode)
-                                      ? change_socket(SYS_chmod, directory, path, mode, 0)
-                                      : preload_syscall(SYS_fchmodat, directory, (long)path, mode, 0));
+    return (int)preload_set_errno(change_socket(SYS_chmod, directory, path, mode, 0));
 }
