@@ -200,8 +200,28 @@ static void back_up_tail(const char *path, off_t size) {
     clear_failure();
 }
 
+/*
+ * Removes the file that inspect_file() has opened. Fails with ESTALE if the path leads to another file now,
+ * because another user may have replaced one of the directories.
+ */
+static bool remove_file(const struct file *file) {
+    char parent_dir[PATH_MAX];
+    struct stat found;
+    const char *name = base_name(file->path);
+    snprintf(parent_dir, sizeof parent_dir, "%.*s", (int)(name - file->path), file->path);
+    const int directory = open(parent_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return false;
+    const bool is_same = fstatat(directory, name, &found, AT_SYMLINK_NOFOLLOW) == 0 &&
+                         found.st_dev == file->current_stat.st_dev &&
+                         found.st_ino == file->current_stat.st_ino;
+    if (!is_same) errno = ESTALE;
+    const bool is_removed = is_same && unlinkat(directory, name, 0) == 0;
+    close(directory);
+    return is_removed;
+}
+
 static bool roll_back_file(const struct file *file) {
-    if (file->checkpoint_fd < 0) return unlink(file->path) == 0 && sync_directory_of(file->path);
+    if (file->checkpoint_fd < 0) return remove_file(file) && sync_directory_of(file->path);
     return overwrite_file(file->current_fd, file->checkpoint_fd, 0);
 }
 

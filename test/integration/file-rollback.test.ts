@@ -103,6 +103,20 @@ test('sets aside a companion that was created after the checkpoint, and no other
   );
 });
 
+// The library acts for a user who may rename the job's directory. fallocate(2) follows the last backup.
+test.each([
+  ['a symbolic link', 'ln -s private job'],
+  ['another directory', 'mv private job; ln -s job private'],
+])("removes no file through %s in place of the companion's directory", (_, swap) => {
+  const library = join(scratch.path, 'swap-directory.so');
+  const input = `int system(const char *);
+int fallocate() { return system("cd ..; mv job moved; ${swap}"); }`;
+  execFileSync('gcc', ['-shared', '-fPIC', '-xc', '-o', library, '-'], { input });
+  const script = `mkdir job private; mv base copies job; echo kept > private/base-journal; cd job
+    echo new > base-journal; ${FUTURE_CHECKPOINT}; back env LD_PRELOAD=${library}; cat ../private/base-journal`;
+  expect(runScript(script)).toMatch(/^krg: no rollback: .*base-journal: Stale file handle.*\nnow\nkept\n$/);
+});
+
 /** Returns a working directory for `runScript`, and a shell command that copies `base` into the directory `new`. */
 function prepareSnapshot(): { cwd: string; copy: string } {
   const cwd = mkdtempSync(join(scratch.path, 'disk-'));
