@@ -422,6 +422,13 @@ export const PROCESS_STATE_REFUSALS = {
     summary: "The working directory's path leads to another directory.",
     remedy: 'Change to another directory, and start the program again.',
   },
+  'mapping-from-other-mount-namespace': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `${path} is mapped from another mount namespace, or from a detached mount`,
+    summary: "A mapped file's path leads to another file.",
+    remedy: 'Retry after the program unmaps the file.',
+  },
   'restricted-read-write-file': {
     kind: 'cannot-move',
     message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>

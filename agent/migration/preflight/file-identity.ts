@@ -13,6 +13,7 @@ import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { networkFsIdentity } from '../sandbox/shared-mounts';
 import { readBuildId } from './elf';
+import { isSameMappedFile } from './overlays';
 import { provenAccess, type TreeFile } from './tree-files';
 
 const MAX_CACHED_FINGERPRINTS = 4096;
@@ -53,10 +54,11 @@ async function readMountView(
  *
  * @param lookup resolves the `procPath` of each file
  * @param reference a process in the same mount namespace as the tree
- * @throws {RefusalError} if a working directory belongs to another mount namespace
+ * @throws {RefusalError} if a working directory belongs to another mount namespace, or a mapped file does and
+ *   its path leads to another file
  */
 export async function identifyFiles(
-  files: Pick<UserFiles, 'kernel'>,
+  files: Pick<UserFiles, 'find' | 'kernel'>,
   lookup: FileLookup,
   reference: number | 'self',
   wanted: readonly TreeFile[],
@@ -75,6 +77,11 @@ export async function identifyFiles(
   );
   if (foreign !== undefined)
     throw new RefusalError(refusal('directory-from-other-mount-namespace', { path: foreign.path }));
+  await assertMappedPaths(
+    files,
+    reference,
+    existing.filter(({ mapping, stat }) => mapping !== undefined && !mountView.mounts.has(stat.mountId)),
+  );
   const isCompared = ({ use, stat }: (typeof existing)[number]): boolean =>
     isRegular(stat.mode) && !isWritten(use);
   const content = await readFingerprints(existing.filter(isCompared), lookup);
@@ -92,6 +99,24 @@ export async function identifyFiles(
     fileSystem: fileSystemOf(stat, mountView),
     contentId: content.get(procPath) ?? '',
   }));
+}
+
+// Any user can give a file any path in another mount namespace, and pass the file to the tree. The home node would
+// export the real file at that path to an untrusted node.
+async function assertMappedPaths(
+  files: Pick<UserFiles, 'find'>,
+  reference: number | 'self',
+  foreign: readonly { readonly path: string; readonly stat: FoundFile }[],
+): Promise<void> {
+  if (foreign.length === 0) return;
+  const named = await files.find(
+    'root',
+    rootOf(reference),
+    foreign.map(({ path }) => path),
+  );
+  const forged = foreign.find(({ stat }, index) => !isSameMappedFile(stat, named[index]));
+  if (forged !== undefined)
+    throw new RefusalError(refusal('mapping-from-other-mount-namespace', { path: forged.path }));
 }
 
 /** The result of comparing an incoming tree's files with this node's files. */

@@ -35,14 +35,16 @@ export async function overlayReason(
   });
   const names = hidden.map(({ path }) => path);
   const named = names.length === 0 ? [] : await files.find('root', rootOf(reference), names);
-  const unreachable = hidden.find(({ file }, index) => !isSame(file, named[index]));
+  const unreachable = hidden.find(({ file }, index) => !isSameMappedFile(file, named[index]));
   return unreachable && refusal('nested-overlay-file', { path: unreachable.path });
 }
 
-function isSame(file: FoundFile, named: FoundFile | undefined): boolean {
+/** Whether a lookup by path has found the mapped file. The device is ignored, because each overlay has its own. */
+export function isSameMappedFile(file: FoundFile, named: FoundFile | undefined): boolean {
   return (
     named !== undefined &&
     named.inode === file.inode &&
+    named.uid === file.uid &&
     named.mode === file.mode &&
     named.sizeBytes === file.sizeBytes
   );

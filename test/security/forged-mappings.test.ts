@@ -1,0 +1,55 @@
+// Tests that the preflight does not trust the path of a file that was mapped from another mount namespace. Any user
+// can give a file any path in a namespace of their own, and pass the file to another user's program. The home node
+// would then export the real file at that path to an untrusted node. Needs no lab.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { identifyFiles } from '../../agent/migration/preflight/file-identity';
+import { readMaps } from '../../agent/migration/preflight/tree-facts';
+import { listTreeFiles } from '../../agent/migration/preflight/tree-files';
+import { readStat } from '../../agent/platform/linux/proc/proc';
+import type { NodeProcess } from '../../agent/platform/linux/process-table';
+import { UserFiles } from '../../agent/platform/native/user-files';
+import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
+import { scratchDirectory } from '../helpers/scratch';
+
+const scratch = scratchDirectory();
+const key = join(scratch.path, 'key');
+const files = new UserFiles(NATIVE_DIRECTORY);
+
+beforeAll(() => writeFileSync(key, 'secret\n'));
+afterAll(() => {
+  files.close();
+  scratch.remove();
+});
+
+/** Runs `setUp` in a new mount namespace, and maps `key` there. Returns the paths that the preflight accepts here. */
+async function identifyMappingsAfter(setUp: string): Promise<unknown> {
+  const program = `import mmap; file = open('${key}', 'r+b'); data = mmap.mmap(file.fileno(), 0); print(flush=True); input()`;
+  const child = spawn('unshare', ['-m', 'sh', '-ec', `${setUp}; exec /usr/bin/python3 -c "$0"`, program]);
+  try {
+    await once(child.stdout, 'data');
+    const pid = child.pid ?? 0;
+    const process = { pid, outerPid: pid, uid: 0, stat: readStat(pid) } as NodeProcess;
+    const { maps } = await readMaps(files, [process], { kind: 'root' });
+    const found = await identifyFiles(
+      files,
+      (names, withHeader) => files.follow(names, withHeader),
+      'self',
+      listTreeFiles([], maps, []),
+    );
+    return found.map(({ path }) => path);
+  } finally {
+    child.kill('SIGKILL');
+  }
+}
+
+test('accepts a mapping whose path leads to the same file in this namespace', async () => {
+  expect(await identifyMappingsAfter('true')).toContain(key);
+});
+
+test('refuses a mapping whose path leads to another file in this namespace', async () => {
+  const forge = `mount -t tmpfs none ${scratch.path}; echo forged >${key}`;
+  await expect(identifyMappingsAfter(forge)).rejects.toThrow(`${key} is mapped from another mount namespace`);
+});
