@@ -20,7 +20,7 @@ void confine_rollback(void) {
     static const struct syscall_rule RULES[] = {
         ALLOW(openat), ALLOW(openat2), ALLOW(unlink), ALLOW(pread64), ALLOW(sendfile), ALLOW(ftruncate),
         ALLOW(fallocate), ALLOW(fsync), ALLOW(getdents64), ALLOW(newfstatat), ALLOW(statx),
-        ALLOW_IF(fcntl, 1, F_OFD_SETLK),
+        ALLOW(unlinkat), ALLOW_IF(fcntl, 1, F_OFD_SETLK),
     };
     if (!ALLOW_ONLY_SYSCALLS(RULES)) die(EXIT_REFUSED, "%s", failure());
 }
