@@ -350,6 +350,10 @@ static void print_descriptor(const struct process_handle *process, const char *n
     if (error == ENOENT || error == ESRCH) return;
     /* The /proc entries of an exiting process already belong to root, so the user can no longer read them. */
     if (error == EACCES && readlinkat(process->directory, path, info, 1) < 0) return;
+    /* A shell's redirection may have replaced a file with /dev/null, and the old path would name a device. */
+    if (S_ISCHR(file_stat.st_mode) &&
+        (length = readlinkat(process->directory, path, link, sizeof link - 1)) > 0)
+        link[length] = '\0';
     /*
      * Read the offset after the size. Otherwise a process that is appending would appear to write into the
      * middle of the file.
