@@ -17,7 +17,8 @@ for _ in range(14):
     copy = libc.syscall(428, bottom, b"", 0x9001) # open_tree(OPEN_TREE_CLONE | AT_RECURSIVE | AT_EMPTY_PATH)
     assert libc.syscall(429, copy, b"", -100, b"/opt", 4) == 0 # move_mount(MOVE_MOUNT_F_EMPTY_PATH)
     os.close(copy)
-for _ in range(1000): os.open("/opt", os.O_PATH)
+top = os.open("/opt", os.O_PATH)
+for _ in range(999): os.dup(top) # each open would climb the stack again
 print(os.getpid(), flush=True); sys.stdin.read()`;
 
 // Stands in for the agent. Scans the attacker repeatedly, as it would scan the attacker's forks, and then itself. The
