@@ -455,15 +455,12 @@ static void print_descriptors(const struct process_handle *process, const Descri
 static void print_descriptors_as_owner(const struct process_handle *process, const DescriptorsQuery *query,
                                        const struct mount_set *unresponsive) {
     struct stat owner;
-    int status;
     if (!is_in_private_sandbox(process->directory, &owner))
         return print_descriptors(process, query, unresponsive);
-    if (fork_and_wait(&status)) {
+    if (fork_for_results("the listing of a process's open files")) {
         if (become_owner(&owner)) print_descriptors(process, query, unresponsive);
         exit(0);
     }
-    if (status != 0)
-        die(EXIT_REFUSED, "the listing of the open files of process %d was interrupted", process->ref.pid);
 }
 
 /* An exiting thread gives up its descriptors, working directory and namespaces, and so seems to differ. */

@@ -119,8 +119,7 @@ static int *open_paths(int root, const PathsQuery *query) {
  * Does the lookups in a child process, because the user can kill a process that has the user's credentials.
  */
 static void print_files_as_user(int root, const PathsQuery *query) {
-    int status;
-    if (fork_and_wait(&status)) {
+    if (fork_for_results("a path lookup with the user's credentials")) {
         int *opened = query->is_followed_by_root ? open_paths(root, query) : NULL;
         if (!become_user(query->user))
             die(EXIT_REFUSED, "cannot switch to user %u for the path lookup: %m", query->user->uid);
@@ -128,7 +127,6 @@ static void print_files_as_user(int root, const PathsQuery *query) {
         free(opened);
         exit(0);
     }
-    if (status != 0) die(EXIT_REFUSED, "path lookup as user %u failed", query->user->uid);
 }
 
 void query_paths(const PathsQuery *query) {

@@ -36,3 +36,10 @@ bool fork_and_wait(int *status) {
     while (child > 0 && waitpid(child, status, 0) < 0 && errno == EINTR) continue;
     return false;
 }
+
+bool fork_for_results(const char *action) {
+    int status;
+    if (fork_and_wait(&status)) return true;
+    if (status != 0) die(EXIT_REFUSED, "%s failed or was interrupted", action);
+    return false;
+}

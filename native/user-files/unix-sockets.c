@@ -140,7 +140,7 @@ void query_unix_sockets(const ExpectedProcess *query) {
     int status = 0, network = open_network(query);
     if (network < 0) return;
     if (is_current_netns(network)) status = !list_unix_sockets(print_socket, NULL);
-    else if (fork_and_wait(&status))
+    else if (fork_for_results("the listing of Unix sockets with sock_diag"))
         exit(setns(network, CLONE_NEWNET) != 0 || !list_unix_sockets(print_socket, NULL));
     close(network);
     if (status != 0) die(EXIT_REFUSED, "cannot list Unix sockets with sock_diag");

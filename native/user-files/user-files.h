@@ -189,7 +189,14 @@ void require_entries(size_t count);
 
 /*
  * Forks, for handlers that change credentials or may exit. Returns true in the child, which must exit.
- * Returns false in the parent once the child has exited, with the wait(2) status in `status`. If the child
- * prints results, the parent must exit on a nonzero status, because the last frame may be incomplete.
+ * Returns false in the parent once the child has exited, with the wait(2) status in `status`. The child must
+ * not print results.
  */
 bool fork_and_wait(int *status);
+
+/*
+ * Like fork_and_wait(), for a child that prints results. The parent exits if the child fails, with a message
+ * that names `action`. A user may kill the child inside a frame, and the agent would then take the contents
+ * of later frames, which users can choose, for frames of their own.
+ */
+bool fork_for_results(const char *action);

@@ -148,8 +148,7 @@ static void print_watches(const WatchesQuery *query) {
 
 /* Uses a child process, because the lookups change the working directory and the credentials. */
 void query_watches(const WatchesQuery *query) {
-    int status;
-    if (!fork_and_wait(&status)) return;
+    if (!fork_for_results("the lookup of the watched files")) return;
     print_watches(query);
     exit(0);
 }

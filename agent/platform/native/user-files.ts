@@ -553,6 +553,9 @@ class Helper {
         resultBytes += RESULT_OVERHEAD_BYTES + payload.length;
         if (resultBytes > MAX_RESULT_BYTES) return abort(new RefusalError(refusal('too-much-to-inspect')));
         if (type === FRAME.queryResult) return void results.push(payload);
+        // A helper that has lost the framing must not serve another query.
+        if (type !== FRAME.queryEnd || payload.length > 0)
+          return abort(new Error(`krg-user-files sent an invalid frame of type ${type}`));
         clearTimeout(timer);
         this.child.off('exit', fail).off('error', fail);
         resolve(results);
