@@ -116,8 +116,8 @@ static int fetch_locked_file(const char *address, unsigned long lock_id, int fla
         fail("the home node lost one of the process's file locks");
     if (homefs_fd >= 0) close(homefs_fd);
     if (fd < 0) return -1;
-    fcntl(fd, F_SETFL, flags);
-    lseek(fd, (off_t)offset, SEEK_SET); /* the result is ignored, because the file may be a directory */
+    fcntl(fd, F_SETFL, flags & ~O_ASYNC); /* with O_ASYNC, the file's signals could get root's credentials */
+    lseek(fd, (off_t)offset, SEEK_SET);   /* the result is ignored, because the file may be a directory */
     return fd;
 }
 

@@ -130,9 +130,18 @@ bool open_criu_log(const struct criu_context *criu, int ends[2]) {
     return fchown(ends[1], criu->user->uid, (gid_t)-1) == 0;
 }
 
-void apply_sched_attributes(const PrivilegedScheduling *thread) {
+void apply_sched_attributes(const PrivilegedScheduling *thread, bool (*is_restored)(pid_t, const void *),
+                            const void *context) {
     const struct sched_param schedule = {.sched_priority = (int)thread->priority};
     char path[48], score[16];
+    struct stat unused;
+    snprintf(path, sizeof path, "/proc/%u", thread->tid);
+    const int directory = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC); /* is empty once the thread is gone */
+    if (directory < 0) return;
+    const bool is_accepted =
+        is_restored((pid_t)thread->tid, context) && fstatat(directory, "stat", &unused, 0) == 0;
+    close(directory);
+    if (!is_accepted) return;
     setpriority(PRIO_PROCESS, thread->tid, thread->nice);
     sched_setscheduler((pid_t)thread->tid, (int)thread->policy, &schedule);
     snprintf(path, sizeof path, "/proc/%u/oom_score_adj", thread->tid);

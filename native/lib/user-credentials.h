@@ -35,8 +35,12 @@ bool switch_to_criu_user(const struct user_credentials *credentials, bool enters
 /*
  * Sets the scheduling attributes that need root on a restored thread that has not run yet. Settings that even
  * root cannot apply, for example in a container, are skipped.
+ *
+ * Does nothing unless `is_restored` accepts the thread, and the same thread still has the ID afterwards. A
+ * user's CRIU can make that check slow, and pass the ID to another user's thread meanwhile.
  */
-void apply_sched_attributes(const PrivilegedScheduling *thread);
+void apply_sched_attributes(const PrivilegedScheduling *thread, bool (*is_restored)(pid_t, const void *),
+                            const void *context);
 
 /*
  * The user and environment in which CRIU runs, as given for example by a PLAN frame

@@ -41,6 +41,7 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <termios.h>
 #include <time.h>
@@ -304,6 +305,17 @@ static bool is_restored(pid_t pid) {
     return false;
 }
 
+/*
+ * Whether `pid` is an unreaped child of this process. Only such a process keeps its PID until this process
+ * has seen its exit, so root may signal no other process by number. A thread can pass for a child with
+ * PTRACE_TRACEME, and gives up its ID in execve(2).
+ */
+static bool is_own_child(pid_t pid) {
+    siginfo_t state;
+    return waitid(P_PID, (id_t)pid, &state, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+           syscall(SYS_tgkill, pid, pid, 0) == 0;
+}
+
 /* Resets the socket if its process belongs to the restore and has only its user's privileges. */
 static void reset_lost_socket(const struct plan *plan, const LostSocket *lost) {
     struct process_handle process;
@@ -316,11 +328,15 @@ static void reset_lost_socket(const struct plan *plan, const LostSocket *lost) {
     close_process(&process);
 }
 
+static bool is_restored_thread(pid_t tid, const void *unused) {
+    (void)unused;
+    return is_restored(tid);
+}
+
 /* Performs the steps of the restore that need root. */
 static void finish_as_root(const struct plan *plan) {
     for (size_t i = 0; i < plan->message->n_scheduling; i++)
-        if (is_restored((pid_t)plan->message->scheduling[i]->tid))
-            apply_sched_attributes(plan->message->scheduling[i]);
+        apply_sched_attributes(plan->message->scheduling[i], is_restored_thread, NULL);
     for (size_t i = 0; i < plan->message->n_lost_sockets; i++)
         reset_lost_socket(plan, plan->message->lost_sockets[i]);
 }
@@ -343,7 +359,7 @@ static bool drive_criu(int socket, const struct criu_reader *reader, const struc
          */
         if (strcmp(response.stage, "post-restore") == 0) {
             start_ms = 0; /* the terminal is about to become the program's */
-            if (is_paused || !is_restored(plan->message->pid)) return false;
+            if (is_paused || !is_own_child(plan->message->pid)) return false;
             is_paused = true;
             if (!roll_back_as_user(plan)) return false;
             finish_as_root(plan);
@@ -382,6 +398,7 @@ static void restore(const struct plan *plan) {
     close(socket);
     if (is_running) kill(criu, SIGKILL); /* CRIU's work is done, and its capability must not outlast it */
     while (waitpid(criu, NULL, 0) < 0 && errno == EINTR) continue;
+    is_running = is_running && is_own_child(plan->message->pid); /* the PID may have been that of CRIU */
     if (pid_max != NULL) set_pid_max(pid_max->normal);
     /* CRIU has set the window size of the checkpoint, so put the terminal's actual size back. */
     if (has_size) ioctl(terminal, TIOCSWINSZ, &size);

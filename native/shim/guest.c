@@ -360,12 +360,21 @@ void guest_rewind(struct guest *guest) {
     for (int i = 0; i < guest->count; i++) guest->processes[i].exit_sent = false;
 }
 
+/*
+ * The pidfd is opened before the check. A user's CRIU can make the check take seconds, with a long chain of
+ * ancestors, and pass the PID to another user's process meanwhile.
+ */
+static void kill_if_in_tree(const struct plan *plan, uint32_t pid, uint32_t root) {
+    const int pidfd = pidfd_open((pid_t)pid);
+    if (pidfd < 0) return;
+    if (is_guest_process(plan, pid) && is_descendant(pid, root))
+        syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
+    close(pidfd);
+}
+
 void guest_kill(const struct guest *guest, const struct plan *plan) {
-    uint32_t root = guest->processes[0].pid;
-    if (guest->count == 0 || !is_guest_process(plan, root)) return;
-    for (int i = guest->count - 1; i > 0; i--)
-        if (is_descendant(guest->processes[i].pid, root)) kill((pid_t)guest->processes[i].pid, SIGKILL);
-    kill((pid_t)root, SIGKILL);
+    for (int i = guest->count - 1; i >= 0; i--)
+        kill_if_in_tree(plan, guest->processes[i].pid, guest->processes[0].pid);
 }
 
 /*

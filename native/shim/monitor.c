@@ -88,6 +88,10 @@ static void end_restore(struct shim *shim) {
     if (!keep_capabilities(LASTING_CAPABILITIES)) kill_self();
 }
 
+static bool is_guest_thread(pid_t tid, const void *plan) {
+    return is_guest_process(plan, (uint32_t)tid);
+}
+
 static void finish_restore(struct shim *shim) {
     const struct plan *plan = &shim->plan;
     if (monitor.is_restore_over) return;
@@ -99,8 +103,7 @@ static void finish_restore(struct shim *shim) {
     follow_root_group((pid_t)plan->root);
     read_process_owner(plan->root, &monitor.root_user, &(gid_t){0});
     for (size_t i = 0; i < plan->sched_attribute_count; i++)
-        if (is_guest_process(plan, plan->sched_attributes[i]->tid))
-            apply_sched_attributes(plan->sched_attributes[i]);
+        apply_sched_attributes(plan->sched_attributes[i], is_guest_thread, plan);
     adopt_guest_files(plan, &shim->relay.streams);
     chown_ends(&shim->ends, &shim->relay.streams, plan->root);
     end_restore(shim);

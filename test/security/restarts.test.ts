@@ -101,7 +101,7 @@ describe("with a CRIU under the user's control", () => {
   });
 
   test('a flood of messages ends the restart', async () => {
-    const pid = await checkpointWithHook('while echo invalid >&${@: -1}; do :; done; exit');
+    const pid = await checkpointWithHook('while echo invalid >&$KRG_CRIU_SOCKET; do :; done; exit');
     const { stderr } = await asUser(lab, 'n1', `timeout -s KILL 20 restart ${pid}`);
     expect(stderr).toContain(`cannot restart process ${pid}`);
   });

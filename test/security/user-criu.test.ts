@@ -617,21 +617,39 @@ if ctypes.CDLL(None).syscall(435, struct.pack("10Q", 0, 0, 0, 0, 17, 0, 0, 0, ct
   });
 });
 
-test("makes root act on no process that a user's CRIU has not created", async () => {
-  const { run, pid } = await startShell();
-  await asUser(lab, 'n1', `checkpoint --kill ${pid}`);
-  await run.result();
-  // The script reports the post-restore stage and success to root's krg-restart, without restoring anything.
-  const script = `#!/bin/bash
-    fd=\${@: -1}; hear() { dd bs=65536 count=1 <&$fd >/dev/null; }; say() { env printf "$1" >&$fd; }
-    hear; say '\\010\\006\\020\\001\\052\\016\\012\\014post-restore'; hear; say '\\010\\002\\020\\001'`;
-  controlCriu('n1', 'restore', '');
-  writeFileSync(pathOn('n1', '/tmp/evil-criu'), script);
-  expect(await lab.exec('n1', ['timeout', '-s', 'KILL', '20', 'restart', String(pid)])).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining(`cannot restart process ${pid}`) as string,
-  });
-});
+// Only an unreaped child of krg-restart keeps its PID, to which krg-restart forwards signals.
+test.each([
+  ['accepts a child of krg-restart as the restored process', 'create(CLONE_PARENT, 0)', 7],
+  ["makes root act on no process that a user's CRIU has not created", 'pass', 1],
+  ["makes root act on no process that a user's CRIU can reap", 'create(0, signal.SIGCHLD)', 1],
+])(
+  '%s',
+  async (_title, creation, code) => {
+    const { run, pid } = await startShell();
+    await asUser(lab, 'n1', `checkpoint --kill ${pid}`);
+    await run.result();
+    // The script reports the post-restore stage and success to root's krg-restart, without restoring anything.
+    const script = String.raw`#!/usr/bin/python3
+import ctypes, os, signal
+CLONE3, CLONE_PARENT, fd, pid = 435, 0x8000, int(os.environ['KRG_CRIU_SOCKET']), ctypes.c_int(${pid})
+def create(flags, exit_signal):
+    arguments = (ctypes.c_uint64 * 10)(flags, 0, 0, 0, exit_signal, 0, 0, 0, ctypes.addressof(pid), 1)
+    child = ctypes.CDLL(None).syscall(CLONE3, arguments, 80)
+    if child == 0: os._exit(7)
+    assert child == pid.value
+os.read(fd, 65536)
+${creation}
+os.write(fd, b'\x08\x06\x10\x01\x2a\x0e\x0a\x0cpost-restore')
+open('${NOTES}', 'w').write('reported')
+os.read(fd, 65536)
+os.write(fd, b'\x08\x02\x10\x01')`;
+    controlCriu('n1', 'restore', '');
+    writeFileSync(pathOn('n1', '/tmp/evil-criu'), script);
+    const result = await lab.exec('n1', ['timeout', '-s', 'KILL', '20', 'restart', String(pid)]);
+    expect([notesOn('n1'), result.code]).toEqual(['reported', code]);
+  },
+  60_000,
+);
 
 test('lets root open a file with no more access than the process had, whatever the images say', () => {
   const [O_LARGEFILE, O_PATH] = [0o100000, 0o10000000];
