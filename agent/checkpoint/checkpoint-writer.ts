@@ -44,7 +44,7 @@ import { processRef } from '../platform/linux/proc/process-ref';
 import { readHardLimits } from '../platform/linux/proc/hard-limits';
 import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
 import { findWrittenByOthers } from '../migration/home/appended-files';
-import { backUpOpenFiles } from '../migration/common/open-file-backups';
+import { backUpOpenFiles, listWrittenInodes } from '../migration/common/open-file-backups';
 import { findPathOwners, storePathOwners, type PathOwners } from '../migration/common/path-owners';
 import { reopenedPaths } from '../platform/criu/images';
 import { dumpOwnerReason, runDump } from '../migration/source/dump';
@@ -125,9 +125,13 @@ export interface CheckpointDestination {
   readonly linkBaseCheckpoint: (paths: CheckpointPaths, owner: Owner) => Promise<number>;
   /**
    * Called after the dump, while the tree is still frozen. The tree does not resume before the promise
-   * resolves. `outerPids` lists the dumped processes.
+   * resolves. `outerPids` lists the dumped processes, and `inodes` is the result of `listWrittenInodes`.
    */
-  readonly snapshotFiles?: (manifest: Manifest, outerPids: readonly number[]) => Promise<void>;
+  readonly snapshotFiles?: (
+    manifest: Manifest,
+    outerPids: readonly number[],
+    inodes: readonly number[],
+  ) => Promise<void>;
   /** Makes the checkpoint durable. `guestManifest` is undefined if the tree has never migrated. */
   readonly commit: (
     paths: CheckpointPaths,
@@ -268,18 +272,19 @@ export class CheckpointWriter {
     const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
       findWrittenByOthers(agent, [pid], paths),
     );
-    let user: ReturnType<typeof userOf> | undefined;
+    let backUpAgain: (() => Promise<string | undefined>) | undefined;
     const local = this.localDestination(paths);
     return {
       ...local,
-      snapshotFiles: async (manifest, outerPids) => {
-        await local.snapshotFiles(manifest, outerPids);
-        user = userOf(manifest);
-        return copies.takeSnapshot(user, collectJobFileNames(paths.images));
+      snapshotFiles: async (manifest, outerPids, inodes) => {
+        await local.snapshotFiles(manifest, outerPids, inodes);
+        const user = userOf(manifest);
+        backUpAgain = () => backUpOpenFiles(agent, paths.complete, user, inodes);
+        return copies.takeSnapshot(user, collectJobFileNames(paths.images, inodes));
       },
       commit: async () => {
         const hasBackups = await copies.addToCheckpoint();
-        const error = hasBackups ? undefined : user && (await backUpOpenFiles(agent, paths.complete, user));
+        const error = hasBackups ? undefined : await backUpAgain?.();
         if (error !== undefined) throw new RefusalError(refusal('open-file-backup-failed', { error }));
         await local.commit(paths, undefined);
       },
@@ -487,6 +492,7 @@ export class CheckpointWriter {
     await snapshotFiles?.(
       manifest,
       processes.map(({ outerPid }) => outerPid),
+      listWrittenInodes(tree.directory, facts.files),
     );
     return ok({ manifest, guestManifest });
   }

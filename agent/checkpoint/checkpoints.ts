@@ -292,9 +292,11 @@ export class Checkpoints {
         {
           allowSeparateBase: false,
           linkBaseCheckpoint: () => this.sentCheckpoints.useAsBase(pid, request.previousToken, images),
-          snapshotFiles: async (_manifest, outerPids) => {
+          snapshotFiles: async (_manifest, outerPids, inodes) => {
             const { cgroups, guests } = this.agent;
-            const names = isJobCheckpoint(request) ? collectJobFileNames(images) : undefined;
+            const names = isJobCheckpoint(request)
+              ? collectJobFileNames(images, inodes)
+              : { rewritten: [], written: [], inodes };
             const orphans = guests.newOrphansOf(request, outerPids);
             await requestFileSavepoint(this.agent, request, orphans.length, reopenedPaths(images), names);
             // A restart from this checkpoint does not repeat the orphans' work, so a rollback must keep that work.

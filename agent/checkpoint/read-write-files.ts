@@ -14,13 +14,15 @@ import { formatBytes } from '../../scheduler/state/format';
 import { readWriteFiles } from '../platform/criu/images';
 import { idsOf, type FileUser } from '../platform/linux/proc/credentials';
 import {
-  backUpPaths,
+  backUpHeldFiles,
   isOnDisk,
   listWritablePaths,
   splitIntoBatches,
+  withInodes,
 } from '../migration/common/open-file-backups';
 import { SYSTEM_ACTOR } from '../platform/native/may-signal';
 import { MAX_DESCRIPTORS, type FoundFile } from '../platform/native/user-files';
+import type { HeldFile } from '../platform/wire/control';
 import type { AgentContext } from '../context';
 import type { DiskCapacity } from './disk-capacity';
 import {
@@ -63,6 +65,8 @@ export interface JobFileNames {
   readonly rewritten: readonly string[];
   /** The paths of all files that the job has open for writing. */
   readonly written: readonly string[];
+  /** The inode number of each file in `written`. */
+  readonly inodes: readonly number[];
 }
 
 const EMPTY_SNAPSHOT: ReadWriteSnapshot = { copied: [], shared: [], skipReason: '' };
@@ -75,13 +79,15 @@ export function isJobCheckpoint({ actor }: Pick<CheckpointRequest__Output, 'acto
 /**
  * Collects the file names of a job that is frozen on this node, from its CRIU images. Returns at most one
  * path more than can be copied, so that exceeding the limit can be detected.
+ *
+ * @param inodes the result of `listWrittenInodes`
  */
-export function collectJobFileNames(images: string): JobFileNames {
+export function collectJobFileNames(images: string, inodes: readonly number[]): JobFileNames {
   const rewritten = readWriteFiles(images)
     .filter(({ path, mode }) => isRegular(mode) && isOnDisk(path))
     .map(({ path }) => path)
     .slice(0, MAX_FILES + 1);
-  return { rewritten, written: listWritablePaths(images) };
+  return { rewritten, written: listWritablePaths(images), inodes };
 }
 
 /** Reads the index of the read-write files in a checkpoint. */
@@ -128,7 +134,7 @@ export class JobFileSnapshotter {
    */
   async takeSnapshot(
     user: FileUser | 'root',
-    { rewritten: paths, written }: JobFileNames,
+    { rewritten: paths, written, inodes }: JobFileNames,
     mayWrite: (path: string) => boolean = () => true,
   ): Promise<void> {
     if (this.isClosed || this.pendingSnapshot !== undefined)
@@ -138,11 +144,12 @@ export class JobFileSnapshotter {
     this.user = user;
     const isValid =
       written.length <= MAX_DESCRIPTORS && written.every((path) => isOnDisk(path) && mayWrite(path));
-    const allowed = isValid ? written : [];
+    const allowed = isValid ? withInodes(written, inodes) : [];
     this.pendingSnapshot = this.backUp(user, allowed)
       .then(async () => {
         this.written = await this.measure(user, allowed);
-        if (user !== 'root' && paths.length > 0) this.snapshot = await this.copy(user, paths, mayWrite);
+        if (user !== 'root' && paths.length > 0)
+          this.snapshot = await this.copy(user, paths, allowed, mayWrite);
       })
       .finally(() => (this.pendingSnapshot = undefined));
     await this.pendingSnapshot;
@@ -189,21 +196,22 @@ export class JobFileSnapshotter {
   }
 
   // After a failure, the caller's backUpOpenFiles() tries again and reports the reason.
-  private async backUp(user: FileUser | 'root', paths: readonly string[]): Promise<void> {
+  private async backUp(user: FileUser | 'root', held: readonly HeldFile[]): Promise<void> {
     this.backedUp = [];
-    if (paths.length === 0) return;
+    if (held.length === 0) return;
     const directory = backupsPath(this.checkpointPaths);
     await rm(directory, { recursive: true, force: true });
     await mkdir(directory, { mode: 0o700 });
-    if ((await backUpPaths(this.agent, directory, user, paths)) === undefined) this.backedUp = [...paths];
+    if ((await backUpHeldFiles(this.agent, directory, user, held)) === undefined)
+      this.backedUp = held.map(({ path }) => path);
   }
 
-  private async measure(user: FileUser | 'root', paths: readonly string[]): Promise<WrittenFile[]> {
+  private async measure(user: FileUser | 'root', held: readonly HeldFile[]): Promise<WrittenFile[]> {
     const found: (FoundFile | undefined)[] = [];
-    for (const { batch } of splitIntoBatches(paths))
+    for (const { batch } of splitIntoBatches(held.map(({ path }) => path)))
       found.push(...(await this.agent.files.find(user, '', batch)));
     return found.flatMap((file, index) =>
-      file !== undefined && file.path === paths[index]
+      file !== undefined && file.path === held[index]?.path && file.inode === held[index].inode
         ? { path: file.path, inode: file.inode, sizeBytes: file.sizeBytes }
         : [],
     );
@@ -228,6 +236,7 @@ export class JobFileSnapshotter {
   private async copy(
     user: FileUser,
     paths: readonly string[],
+    held: readonly HeldFile[],
     mayWrite: (path: string) => boolean,
   ): Promise<ReadWriteSnapshot> {
     const { files } = this.agent;
@@ -243,8 +252,10 @@ export class JobFileSnapshotter {
     await rm(this.directory, { recursive: true, force: true });
     await mkdir(this.directory, { mode: 0o700 });
     const batch = { user: idsOf(user), directory: this.directory, first: 0 };
+    const inodes = new Map(held.map(({ path, inode }) => [path, inode]));
+    const wanted = plan.copied.map((file) => ({ ...file, inode: inodes.get(file.path) ?? 0 }));
     // A checkpoint without the copies is still better than no checkpoint.
-    return files.run('snapshot', { batch, files: plan.copied }).then(
+    return files.run('snapshot', { batch, files: wanted }).then(
       () => plan,
       (error: unknown) =>
         skippedSnapshot(`copying failed: ${error instanceof Error ? error.message : String(error)}`),

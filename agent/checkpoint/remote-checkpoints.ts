@@ -107,12 +107,14 @@ export async function fetchRemoteCheckpoint(
     findWrittenByOthers(agent, [pid], paths),
   );
   let owners: Promise<PathOwners> | undefined;
+  let inodes: readonly number[] = [];
   const takeSavepoint = async (
     names: JobFileNames,
     orphanCount: number,
     reopened: readonly string[],
   ): Promise<void> => {
     await agent.failpoints.trigger('home-savepoint');
+    inodes = names.inodes;
     // Only once, because the remote node can repeat the request.
     // For a tree with the remote node's files, the owners of the same paths on this node prove nothing.
     if (homeFacts?.nodeFiles !== true)
@@ -152,7 +154,7 @@ export async function fetchRemoteCheckpoint(
         homeFacts,
         node,
         paths,
-        { ...baseCheckpoint, transferToken: token, received, owners: await owners, userName },
+        { ...baseCheckpoint, transferToken: token, received, owners: await owners, inodes, userName },
         copies,
       );
       if (!accepted.ok) return accepted;
@@ -229,6 +231,8 @@ async function copyReadWriteFiles(
 interface ReceivedCheckpoint extends BaseCheckpoint {
   readonly received: TreeManifest;
   readonly owners?: PathOwners;
+  /** The remote node's result of `listWrittenInodes`. */
+  readonly inodes: readonly number[];
   /** Undefined for a tree of root's, which can have become any user's. */
   readonly userName?: string | undefined;
 }
@@ -243,7 +247,7 @@ export async function acceptCheckpoint(
   homeFacts: HomeFacts | undefined,
   node: number,
   paths: CheckpointPaths,
-  { round, transferToken, received, owners, userName }: ReceivedCheckpoint,
+  { round, transferToken, received, owners, inodes, userName }: ReceivedCheckpoint,
   copies?: Pick<JobFileSnapshotter, 'addToCheckpoint'>,
 ): Promise<Result<{ readonly description: TreeDescription__Output; readonly manifest: Manifest }>> {
   if (homeFacts === undefined) return refuse('process-exited', { pid });
@@ -272,7 +276,7 @@ export async function acceptCheckpoint(
   const backUp = usesHomeFilesDirectly(agent.peers, node, homeFacts) ? backUpOpenFiles : backUpServedFiles;
   const missingFileReason = (await copies?.addToCheckpoint())
     ? undefined
-    : await backUp(agent, paths.complete, userOf(description), homeFacts.fileServer);
+    : await backUp(agent, paths.complete, userOf(description), inodes, homeFacts.fileServer);
   // With `kill`, keep the checkpoint anyway, because no other copy of the tree's state remains.
   if (missingFileReason !== undefined && !kill)
     return refuse('open-file-backup-failed', { error: missingFileReason });
@@ -310,14 +314,14 @@ export async function requestFileSavepoint(
   { pid, token }: CheckpointRequest__Output,
   orphanCount: number,
   reopenedPaths: string[],
-  names?: JobFileNames,
+  { rewritten, written, inodes }: JobFileNames,
 ): Promise<void> {
-  const [readWriteFiles, writtenFiles] = [[...(names?.rewritten ?? [])], [...(names?.written ?? [])]];
+  const [readWriteFiles, writtenFiles, writtenInodes] = [[...rewritten], [...written], [...inodes]];
   const timeoutMs = writtenFiles.length === 0 ? SAVEPOINT_TIMEOUT_MS : FILE_COPY_TIMEOUT_MS;
   const reply = await peers.call(
     homeNode(pid) ?? 0,
     'CreateSavepoint',
-    { token, readWriteFiles, writtenFiles, orphanCount, reopenedPaths },
+    { token, readWriteFiles, writtenFiles, writtenInodes, orphanCount, reopenedPaths },
     timeoutMs,
   );
   const refusal = refusalOfResult(reply);

@@ -86,16 +86,31 @@ static bool copy_contents(int from, int to) {
     return count == 0;
 }
 
+/*
+ * Opens a file for reading, if `path` still leads to the inode that the process holds. Otherwise, whoever may
+ * rename an ancestor could have any other file of the user copied, and read the copy after a restart. Returns
+ * -1 with errno on failure, which is ESTALE for another inode.
+ */
+static int open_held_file(const char *path, uint64_t inode, struct stat *file_stat) {
+    int file = open_expected_file(path, O_RDONLY, 0, file_stat);
+    /* The agent rounds a number above 2^53. */
+    if (file < 0 || (double)file_stat->st_ino == (double)inode) return file;
+    close(file);
+    errno = ESTALE;
+    return -1;
+}
+
 void back_up_files(const FileBackup *request) {
     int copies[MAX_FILES];
     const char *missing_path = NULL;
-    open_copies(request->batch, request->n_paths, O_WRONLY | O_CREAT | O_TRUNC, copies);
+    open_copies(request->batch, request->n_files, O_WRONLY | O_CREAT | O_TRUNC, copies);
     int access_list = open_access_list(request->batch, O_WRONLY | O_CREAT | O_TRUNC);
     drop_to_user(request->batch->user);
-    for (size_t i = 0; i < request->n_paths; i++) {
+    for (size_t i = 0; i < request->n_files; i++) {
+        const HeldFile *held = request->files[i];
         struct stat file_stat;
-        int file = open_expected_file(request->paths[i], O_RDONLY, 0, &file_stat);
-        if (file < 0 && errno == ENOENT) missing_path = request->paths[i];
+        int file = open_held_file(held->path, held->inode, &file_stat);
+        if (file < 0 && errno == ENOENT) missing_path = held->path;
         const struct file_access access =
             file < 0 ? (struct file_access){0} : access_of(file, file_stat.st_gid);
         if (write(access_list, &access, sizeof access) != sizeof access)
@@ -130,7 +145,7 @@ void snapshot_files(const SizedFiles *request) {
     for (size_t i = 0; i < request->n_files; i++) {
         if (copies[i] < 0) die(EXIT_REFUSED, "cannot write to %s", request->batch->directory);
         sources[i].path = request->files[i]->path;
-        sources[i].fd = open_expected_file(sources[i].path, O_RDONLY, 0, &sources[i].file_stat);
+        sources[i].fd = open_held_file(sources[i].path, request->files[i]->inode, &sources[i].file_stat);
         if (sources[i].fd < 0) die(EXIT_REFUSED, "%s: %m", sources[i].path);
         struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
         if (fcntl(sources[i].fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK)

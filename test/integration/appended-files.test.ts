@@ -199,8 +199,9 @@ describe('a restart after the home node has failed', () => {
     writeFileSync(join(images, 'files.img'), imageOf(Buffer.alloc(8), entries));
     const paths = { version: 1, images, complete: images, directory: images };
     const capacity = { maxBytes: Infinity, limitReason: '' };
+    const inodes = names.map((name) => statSync(tempPath(name), { throwIfNoEntry: false })?.ino ?? 0);
     const copies = new JobFileSnapshotter({ files }, paths, capacity, () => Promise.resolve([]));
-    await copies.takeSnapshot(user, collectJobFileNames(images));
+    await copies.takeSnapshot(user, collectJobFileNames(images, inodes));
     await copies.addToCheckpoint();
   }
 

@@ -121,9 +121,10 @@ int fallocate() { return system("cd ..; mv job moved; ${swap}"); }`;
 function prepareSnapshot(): { cwd: string; copy: string } {
   const cwd = mkdtempSync(join(scratch.path, 'disk-'));
   const batch = { user: { uid: 0, gid: 0 }, directory: 'new', first: 0 };
+  const inode = Number(runScript('stat -c %i base', cwd)); // each new tmpfs assigns the same numbers
   writeFileSync(
     `${cwd}.request`,
-    commandInput('snapshot', { batch, files: [{ path: `${cwd}/base`, sizeBytes: 4 }] }),
+    commandInput('snapshot', { batch, files: [{ path: `${cwd}/base`, sizeBytes: 4, inode }] }),
   );
   return { cwd, copy: `${USER_FILES} snapshot < ${cwd}.request` };
 }

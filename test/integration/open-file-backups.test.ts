@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import type { RecreatedFile } from '../../agent/platform/wire/control';
+import type { HeldFile, RecreatedFile } from '../../agent/platform/wire/control';
 import { PYTHON } from '../helpers/sandbox';
 import { scratchDirectory } from '../helpers/scratch';
 import { commandInput, USER_FILES } from '../helpers/user-files';
@@ -34,7 +34,12 @@ const batch = { user: { uid: USER, gid: USER, groups: [TEAM] }, directory: check
 // These functions return the helper's error output.
 const errorsOf = (command: string, input: Buffer): string =>
   spawnSync(USER_FILES, [command], { input }).stderr.toString();
-const backUp = (...paths: string[]): string => errorsOf('backup', commandInput('backup', { batch, paths }));
+const held = (path: string): HeldFile => ({
+  path,
+  inode: statSync(path, { throwIfNoEntry: false })?.ino ?? 0,
+});
+const backUp = (...paths: string[]): string =>
+  errorsOf('backup', commandInput('backup', { batch, files: paths.map(held) }));
 const recreate = (...files: RecreatedFile[]): string =>
   errorsOf('recreate', commandInput('recreate', { batch, files }));
 
@@ -104,6 +109,16 @@ test("fails if a file disappears before the copy, and never uses root's privileg
   expect(() => statSync(join(scratch.path, 'new'))).toThrow('ENOENT');
 });
 
+test('copies no other file that has taken the path of a held file', () => {
+  const directory = join(scratch.path, 'exchanged');
+  mkdirSync(directory);
+  const files = [{ ...held(renamed), path: modified, sizeBytes: statSync(modified).size }];
+  const request = { batch: { ...batch, directory }, files };
+  expect(errorsOf('snapshot', commandInput('snapshot', request))).toContain('Stale file handle');
+  expect(errorsOf('backup', commandInput('backup', request))).toBe('');
+  expect(readFileSync(join(directory, 'open-0'), 'utf8')).toBe('');
+});
+
 test.each([
   ['invalid user credentials', { user: { uid: 2 ** 32 - 1, gid: USER } }, 1],
   ['invalid user credentials', { user: { uid: USER, gid: 2 ** 32 - 1 } }, 1],
@@ -112,6 +127,6 @@ test.each([
   ['more than 64 files', {}, 65],
   ['the list in the request is empty', {}, 0],
 ])('rejects a request that is out of range: %s', (message, change, count) => {
-  const request = { batch: { ...batch, ...change }, paths: Array<string>(count).fill(modified) };
+  const request = { batch: { ...batch, ...change }, files: Array<HeldFile>(count).fill(held(modified)) };
   expect(errorsOf('backup', commandInput('backup', request))).toContain(message);
 });

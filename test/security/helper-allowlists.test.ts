@@ -3,7 +3,7 @@
 // the deny list that krgrun installs.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { encodeRequest } from '../../agent/platform/linux/helper-calls';
@@ -28,8 +28,9 @@ const [udp, tcp] = [
   { process: sandboxHolder, fd: 4 },
 ];
 
+writeFileSync(file, 'contents');
+
 beforeAll(async () => {
-  writeFileSync(file, 'contents');
   await once(holder.stdout, 'data');
 });
 
@@ -105,7 +106,7 @@ test.each([
   ],
   ['prefetch', prefetchInput, '0', `"${file}", {flags=`],
   [...call('truncate', { user, path: file, inode: 0, sizeBytes: 4 }), FILES, 'ftruncate('],
-  [...call('backup', { batch, paths: [file] }), FILES, 'sendfile('],
+  [...call('backup', { batch, files: [{ path: file, inode: statSync(file).ino }] }), FILES, 'sendfile('],
   [...call('flush', { user, paths: [file] }), FILES, 'fdatasync('],
   [...call('verify', { batch, files: [{ path: file, sizeBytes: 1 }] }), FILES, file],
   [

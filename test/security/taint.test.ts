@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatRefusal } from '../../proto/errors';
 import { ATTACKER as ANNA, asUser, setprivFor, startAsUser } from '../helpers/attacker';
+import { untilPaused, whilePaused } from '../helpers/failpoints';
 import { HostileAgent } from '../helpers/hostile-agent';
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually, locateProcess, migrateTo, tryMigrate, untilExecuted } from '../helpers/migration';
@@ -27,6 +28,7 @@ const started: TestProcess[] = [];
 const onHome = (script: string): Promise<string> => lab.output('n1', ['bash', '-c', script], { cwd: '/' });
 
 beforeAll(async () => {
+  process.env.KRG_FAILPOINTS = '1'; // the lab's agents inherit the variable
   lab = await startLab({ nodes: 3, bare: true });
   await onHome('krgadm init');
   hostile = await HostileAgent.join(lab, 'n2');
@@ -363,6 +365,58 @@ test('exports the working directory of a tree that comes from a trusted remote n
   expect(await shell.run('cat private')).toBe('CANARY');
   expect(await shell.run('cat ../private')).not.toContain('CANARY');
 }, 90_000);
+
+describe('if another user exchanges the working directory with a private directory', () => {
+  const exchange = (): Promise<string> => onHome('cd /srv/team; mv job old; mv keys job; mv old keys');
+  beforeEach(() =>
+    onHome(`rm -rf /srv/team; mkdir -p /srv/team/job /srv/team/keys; cd /srv/team
+      echo CANARY >keys/out; echo RESULT >job/out; chmod 700 keys; chown -R ${ANNA} job keys`),
+  );
+
+  test('a checkpoint copies only the file that the tree holds', async () => {
+    const shell = await startShell('krgrun --node n3', '/srv/team/job');
+    await shell.run('exec 7>>out');
+    const copies = async (): Promise<string> => {
+      await onHome(`checkpoint ${shell.pid}`);
+      return onHome(`find /var/lib/krg/checkpoints/${shell.pid} -name 'open-*[0-9]' -exec cat {} +`);
+    };
+    expect(await copies()).toBe('RESULT');
+    const [result] = await whilePaused(lab, 'n3', 'checkpoint-dumped', async () => {
+      const copying = copies();
+      await untilPaused(lab, 'n3', 'checkpoint-dumped');
+      await exchange();
+      return [copying];
+    });
+    expect(await result).not.toContain('CANARY');
+  }, 90_000);
+
+  test.each(['--home', '--node n3'])(
+    'the private directory is not exported (krgrun %s)',
+    async (option) => {
+      const { pid } = await startShell(`krgrun --allow-untrusted ${option}`, '/srv/team/job');
+      const readExports = `for table in $(grep -l /srv/team /proc/[0-9]*/mountinfo); do
+      cat \${table%/*}/root/srv/team/job/out; done 2>&1; true`;
+      // The untrusted node can read the exports as soon as it is asked to prepare.
+      await hostile.run('delete hostile.proceed');
+      await hostile.forge(
+        'Prepare',
+        '(reply) => new Promise((resolve) => { hostile.proceed = () => resolve(reply); })',
+      );
+      const [outcome] = await whilePaused(lab, 'n1', 'home-described', async () => {
+        const migrating = migrationOutcome(pid, 'n2');
+        await untilPaused(lab, 'n1', 'home-described');
+        await exchange();
+        return [migrating];
+      });
+      await eventually(() => hostile.run<boolean>("return 'proceed' in hostile"), Boolean, 60_000);
+      const exported = await onHome(readExports);
+      await hostile.run('hostile.proceed()');
+      expect(await outcome).not.toBe('migrated');
+      expect(exported).not.toContain('CANARY');
+    },
+    90_000,
+  );
+});
 
 test("copies no file outside the export list into a checkpoint, whatever the image's paths", async () => {
   const shell = await startShell('krgrun --allow-untrusted --node n2');

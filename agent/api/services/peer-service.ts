@@ -302,9 +302,9 @@ function createPeerHandlers({
     ),
     TransferSockets: outcomeHandler(({ pid }) => agent.homeSockets.passToTarget(pid)),
     CreateSavepoint: outcomeHandler(
-      ({ token, readWriteFiles, writtenFiles, orphanCount, reopenedPaths }) =>
+      ({ token, readWriteFiles, writtenFiles, writtenInodes, orphanCount, reopenedPaths }) =>
         agent.remoteTrees.savepointCallbacks.get(token)?.(
-          { rewritten: readWriteFiles, written: writtenFiles },
+          { rewritten: readWriteFiles, written: writtenFiles, inodes: writtenInodes },
           orphanCount,
           reopenedPaths,
         ) ?? refusal('savepoint-not-expected'),

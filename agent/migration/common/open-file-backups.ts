@@ -6,7 +6,9 @@ import { writtenFiles } from '../../platform/criu/images';
 import { listFilesUpTo } from '../../platform/daemon/private-directory';
 import { idsOf, type FileUser } from '../../platform/linux/proc/credentials';
 import { MAX_DESCRIPTORS } from '../../platform/native/user-files';
+import type { HeldFile } from '../../platform/wire/control';
 import type { AgentContext } from '../../context';
+import { escapeNewlines, type TreeFile } from '../preflight/tree-files';
 
 const BATCH_SIZE = 64; // must match native/user-files/file-backups.c
 const BACKUP_NAME = /^open-\d+(\.access)?$/; // likewise
@@ -19,6 +21,7 @@ const NOT_CANONICAL = /\/\.{0,2}(\/|$)/;
 /**
  * Copies the tree's writable files into the image directory `directory`, with the credentials of `user`.
  *
+ * @param inodes the result of `listWrittenInodes`
  * @returns undefined on success, or an error message. An error, such as an already deleted file, makes the
  *   checkpoint unusable.
  */
@@ -26,8 +29,28 @@ export async function backUpOpenFiles(
   agent: Pick<AgentContext, 'files'>,
   directory: string,
   user: FileUser | 'root',
+  inodes: readonly number[],
 ): Promise<string | undefined> {
-  return backUpPaths(agent, directory, user, listWritablePaths(directory));
+  return backUpHeldFiles(agent, directory, user, withInodes(listWritablePaths(directory), inodes));
+}
+
+/**
+ * Returns the inode number that a frozen tree holds for each path of `listWritablePaths(images)`. CRIU's images
+ * have only the paths, and a rename of an ancestor can put another file of the user at such a path. homefs shows
+ * the home node's inode numbers.
+ *
+ * @returns 0, which matches no file, for a path that has changed between the inspection and the dump
+ */
+export function listWrittenInodes(images: string, files: readonly TreeFile[]): number[] {
+  const inodes = new Map(
+    files.map(({ path, inode, descriptors }) => [path, descriptors?.[0]?.inode ?? inode]),
+  );
+  return listWritablePaths(images).map((path) => inodes.get(path) ?? inodes.get(escapeNewlines(path)) ?? 0);
+}
+
+/** Pairs the results of `listWritablePaths` and `listWrittenInodes`. */
+export function withInodes(paths: readonly string[], inodes: readonly number[]): HeldFile[] {
+  return paths.map((path, index) => ({ path, inode: inodes[index] ?? 0 }));
 }
 
 /** Lists the disk files that the images in `directory` have open for writing, in the order of the backups. */
@@ -50,16 +73,16 @@ export function splitIntoBatches<Item>(items: readonly Item[]): { first: number;
  * Copies the files into `directory`, until the copies total `MAX_TOTAL_BYTES`. Resolves with undefined on success,
  * or with an error message.
  */
-export async function backUpPaths(
+export async function backUpHeldFiles(
   { files }: Pick<AgentContext, 'files'>,
   directory: string,
   user: FileUser | 'root',
-  paths: readonly string[],
+  held: readonly HeldFile[],
 ): Promise<string | undefined> {
   let totalBytes = 0;
   try {
-    for (const { first, batch } of splitIntoBatches(paths)) {
-      await files.run('backup', { batch: { user: idsOf(user), directory, first }, paths: batch });
+    for (const { first, batch } of splitIntoBatches(held)) {
+      await files.run('backup', { batch: { user: idsOf(user), directory, first }, files: batch });
       const backups = batch.flatMap((_, at) => listFilesUpTo(join(directory, `open-${first + at}`), 1) ?? []);
       for (const { size } of backups) totalBytes += size;
       if (totalBytes >= MAX_TOTAL_BYTES) break;
@@ -81,13 +104,14 @@ export async function backUpServedFiles(
   agent: Pick<AgentContext, 'files' | 'fileServers'>,
   directory: string,
   user: FileUser | 'root',
+  inodes: readonly number[],
   fileServer: number | undefined,
 ): Promise<string | undefined> {
   if (fileServer === undefined) return undefined;
   const mayWrite = await createWriteCheck(agent, user, fileServer);
   const forbiddenFile = listWritableFiles(directory).find(({ path }) => !mayWrite(path));
   return forbiddenFile === undefined
-    ? backUpOpenFiles(agent, directory, user)
+    ? backUpOpenFiles(agent, directory, user, inodes)
     : `${forbiddenFile.path} is listed as open for writing, but the remote node has no write access to it`;
 }
 

@@ -25,6 +25,7 @@ import { whyAccountRefused } from '../../platform/native/account-check';
 import { describeSocket } from '../../platform/linux/sockets';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
+import type { UsedFile } from '../sandbox/exported-paths';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
@@ -243,8 +244,10 @@ function whyTooLargeToReturn(
   return cause === undefined ? undefined : refusal('too-large-for-untrusted-node', { node, cause });
 }
 
-function filesInUse({ description }: PrepareRequest): NonNullable<TreeDescription['files']> {
-  return [...(description?.files ?? []), ...(description?.servedFiles ?? [])];
+// The inode numbers of another node's own files mean nothing on the home node.
+function filesInUse({ description, source }: PrepareRequest, home: number): UsedFile[] {
+  const { files = [], servedFiles = [] } = (description ?? {}) as Partial<TreeDescription__Output>;
+  return [...(source === home ? files : files.map(({ path, use }) => ({ path, use }))), ...servedFiles];
 }
 
 async function prepareWithFileServer(
@@ -255,7 +258,7 @@ async function prepareWithFileServer(
 ): Promise<PreparedTarget> {
   const { fileServers, peers } = agent;
   const { user, taint } = subject;
-  const openFiles = filesInUse(request);
+  const openFiles = filesInUse(request, peers.self.id);
   const isJob = containsJob(request.description ?? {});
   const borrower = {
     ...subject,

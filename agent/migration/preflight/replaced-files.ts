@@ -5,7 +5,7 @@
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
-import type { TreeFile } from './tree-files';
+import { escapeNewlines, type TreeFile } from './tree-files';
 
 const MAX_HELD_FILES = 1024; // bounds the size of the manifest
 
@@ -35,6 +35,16 @@ export async function movedFileReason(
   return firstMismatch(held, found, (now, { path }) => escapeNewlines(now.path) !== escapeNewlines(path));
 }
 
+/** Looks up a tree's files on homefs through their links in /proc. homefs answers only the tree's user. */
+export function followHeldFiles(
+  files: Pick<UserFiles, 'follow' | 'followFor'>,
+  user: FileUser | 'root',
+  held: readonly HeldFile[],
+): Promise<(FoundFile | undefined)[]> {
+  const procPaths = held.map(({ procPath }) => procPath);
+  return user === 'root' ? files.follow(procPaths) : files.followFor(user, procPaths);
+}
+
 /**
  * Prepares the checks of a frozen tree's files on homefs. The links in /proc do not follow a rename on the home
  * node, so the checks look up each path again. The caller must pass a file barrier before `check`.
@@ -47,8 +57,7 @@ export function prepareHomefsCheck(
   root: string,
   held: readonly HeldFile[],
 ): PreparedFileCheck {
-  const procPaths = held.map(({ procPath }) => procPath);
-  const identifying = user === 'root' ? files.follow(procPaths) : files.followFor(user, procPaths);
+  const identifying = followHeldFiles(files, user, held);
   const check = async (): Promise<Refusal | undefined> => {
     const originals = await identifying;
     const paths = held.map(({ path }) => path);
@@ -95,9 +104,4 @@ function firstMismatch(
     (file, index) => found[index] !== undefined && differs(found[index], file, index),
   );
   return replaced && refusal('file-just-replaced', { path: replaced.path });
-}
-
-// /proc/PID/maps shows a newline in a path as an octal escape.
-function escapeNewlines(path: string): string {
-  return path.replaceAll('\n', String.raw`\012`);
 }

@@ -29,7 +29,7 @@ export interface TreeFile {
   readonly procPath: string;
   readonly inode?: number;
   /** The descriptors that had this path in the listing. */
-  readonly descriptors?: readonly Pick<ProcFd, 'dev' | 'flags' | 'verifiedId'>[];
+  readonly descriptors?: readonly Pick<ProcFd, 'dev' | 'flags' | 'inode' | 'verifiedId'>[];
   /** The mapping that `procPath` named in the listing. */
   readonly mapping?: Pick<ProcMap, 'dev' | 'inode'>;
 }
@@ -103,6 +103,11 @@ export function listTreeFiles(
   return [...files.values()].filter(
     ({ path }) => !UNLINKED_PATTERN.test(path) && !KERNEL_PATH_PATTERN.test(path),
   );
+}
+
+/** Returns `path` as /proc/PID/maps shows it, where a newline is an octal escape. */
+export function escapeNewlines(path: string): string {
+  return path.replaceAll('\n', String.raw`\012`);
 }
 
 function treeFileOfFd(fd: ProcFd, workingDirectories: readonly Pick<TreeFile, 'path'>[]): TreeFile[] {

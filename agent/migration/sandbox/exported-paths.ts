@@ -10,6 +10,8 @@ export type ExportedPath = Export;
 export interface UsedFile {
   readonly path?: string;
   readonly use?: string;
+  /** The inode number on the home node, or 0 if unknown. No other file at `path` is exported. */
+  readonly inode?: number;
 }
 
 // Only the tree's own entries appear in these directories; see native/homefs/home/temp-broker.h.
@@ -42,7 +44,9 @@ export function requestedExports(
 
 function exportsOf(files: readonly UsedFile[]): ExportedPath[] {
   const exports = mergeExports(
-    files.flatMap(({ path, use = '' }) => (path === undefined ? [] : { path, access: accessFor(use) })),
+    files.flatMap(({ path, use = '', inode }) =>
+      path === undefined ? [] : { path, access: accessFor(use), ...inodeField(inode) },
+    ),
     [],
   );
   let bytes = 0;
@@ -51,6 +55,11 @@ function exportsOf(files: readonly UsedFile[]): ExportedPath[] {
       refusal('export-list-too-large', { count: exports.length, limit: MAX_LIST_BYTES }),
     );
   return exports;
+}
+
+// A number above 2^53 has lost its low bits, and cannot be compared.
+function inodeField(inode = 0): Pick<ExportedPath, 'inode'> {
+  return inode !== 0 && Number.isSafeInteger(inode) ? { inode: String(inode) } : {};
 }
 
 function accessFor(use: string): ExportedPath['access'] {

@@ -82,6 +82,7 @@ import { DescriptorIndex } from '../preflight/descriptor-index';
 import { pathsBeingLocked } from '../preflight/blocked-calls';
 import { gatherTreeFacts } from '../preflight/large-trees';
 import { memoryPolicyReason } from '../preflight/memory-policies';
+import { followHeldFiles } from '../preflight/replaced-files';
 import { revokedAccessReason } from '../preflight/revoked-access';
 import { tracedThreadReason } from '../preflight/traced-threads';
 import { watchedFileReason } from '../preflight/watched-files';
@@ -187,7 +188,7 @@ export class TreeInspector {
       return refused(withContext(`${this.agent.peers.self.name} cannot dump ${ref.pid}`, blocker));
     try {
       const residentRanges = await this.residentFiles(facts);
-      const servedFiles = this.servedFiles(root, facts);
+      const servedFiles = await this.servedFiles(root, facts);
       const unsafePoint = toRefusalMessage(
         this.whyUnsafe(root, facts) ?? (await memoryPolicyReason(this.agent.files, facts.processes)),
       );
@@ -285,11 +286,16 @@ export class TreeInspector {
     return jobReason && cannotMigrate(pid, stat.comm, jobReason);
   }
 
-  private servedFiles(root: NodeProcess, { files }: TreeFacts): TreeDescription['servedFiles'] {
+  private async servedFiles(root: NodeProcess, facts: TreeFacts): Promise<TreeDescription['servedFiles']> {
     const hasUntrustedNodes = this.agent.peers.nodes.some(({ isUntrusted }) => isUntrusted === true);
-    return hasUntrustedNodes && hasHomeFiles(this.agent, root)
-      ? files.map(({ path, use }) => ({ path, use }))
-      : [];
+    if (!hasUntrustedNodes || !hasHomeFiles(this.agent, root)) return [];
+    // Only the listing of a working directory has no inode number.
+    const directories = facts.files.filter(({ inode }) => inode === undefined);
+    const found = await followHeldFiles(this.agent.files, facts.user, directories);
+    const inodes = new Map(directories.map(({ path }, index) => [path, found[index]?.inode]));
+    return facts.files.flatMap(({ path, use, inode = inodes.get(path) }) =>
+      inode === undefined ? [] : { path, use, inode },
+    );
   }
 
   // Lists the resident ranges of mapped files, for the target to prefetch. Errors are ignored, because a

@@ -70,7 +70,7 @@ export class RemoteTrees {
   readonly savepointCallbacks = new Map<
     string,
     (
-      files: Record<'rewritten' | 'written', readonly string[]>,
+      files: Record<'rewritten' | 'written', readonly string[]> & { readonly inodes: readonly number[] },
       orphanCount: number,
       reopenedPaths: readonly string[],
     ) => Promise<void>

@@ -67,6 +67,7 @@ async function storeCheckpointFrom(
   const result = await acceptCheckpoint(agent, request, homeFacts, node, location, {
     round: 0,
     transferToken: '',
+    inodes: [],
     userName: 'anna',
     received: manifestOf(REPORTED_DESCRIPTION),
   });
@@ -99,6 +100,7 @@ describe("the size of a tainted checkpoint's manifest", () => {
     const accepted = await acceptCheckpoint(agent, request, facts, UNTRUSTED_NODE, paths, {
       round: 0,
       transferToken: '',
+      inodes: [],
       userName: 'anna',
       received,
     });

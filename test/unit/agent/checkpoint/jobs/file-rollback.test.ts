@@ -10,7 +10,7 @@ import {
 } from '../../../../../agent/checkpoint/read-write-files';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
-const openFiles = (...rewritten: string[]): JobFileNames => ({ rewritten, written: [] });
+const openFiles = (...rewritten: string[]): JobFileNames => ({ rewritten, written: [], inodes: [] });
 const TEST_USER = { uid: 1000, gid: 1000, groups: [] };
 const FILE = { mode: 0o100600, sizeBytes: 4096, mayRead: true, mayWrite: true };
 const scratch = scratchDirectory();
@@ -105,7 +105,7 @@ test('refuses a checkpoint whose escaped paths exceed 1 MiB, before any file acc
   const location = { version: 1, images: '', complete: join(scratch.path, 'long'), directory: scratch.path };
   const copies = new JobFileSnapshotter({} as never, location, { maxBytes: 0, limitReason: '' }, jest.fn());
   const written = Array.from({ length: 50 }, (_, index) => `/a/${index}${'\x01'.repeat(4000)}`);
-  await expect(copies.takeSnapshot(TEST_USER, { rewritten: [], written })).rejects.toMatchObject({
+  await expect(copies.takeSnapshot(TEST_USER, { rewritten: [], written, inodes: [] })).rejects.toMatchObject({
     refusal: { code: 'open-file-backup-failed', message: expect.stringContaining('paths') },
   });
 });
