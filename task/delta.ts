@@ -112,13 +112,22 @@ export function isDeltaApplicable(before: Buffer | undefined, delta: Buffer): be
       (from === LITERAL || (from >= 0 && from + bytes <= before.length));
     if (base !== checkpointId(before) || !runs.every(isValidRun)) return false;
     const literalBytes = runs.reduce((sum, [from, bytes]) => sum + (from === LITERAL ? bytes : 0), 0);
-    const totalBytes = runs.reduce((sum, [, bytes]) => sum + bytes, 0);
+    const totalBytes = totalBytesOf(runs);
     return (
       literalBytes === literals.length && totalBytes <= MAX_GROWTH_FACTOR * before.length + literals.length
     );
   } catch {
     return false; // invalid JSON, or an index of the wrong shape
   }
+}
+
+/** Returns the size of the checkpoint that a delta produces. isDeltaApplicable() must have accepted the delta. */
+export function resultBytesOf(delta: Buffer): number {
+  return totalBytesOf(parseDelta(delta).index.runs);
+}
+
+function totalBytesOf(runs: readonly Run[]): number {
+  return runs.reduce((sum, [, bytes]) => sum + bytes, 0);
 }
 
 /**
@@ -131,7 +140,7 @@ export function applyDelta(before: Buffer, delta: Buffer, mayOverwrite = false):
     index: { runs },
     literals,
   } = parseDelta(delta);
-  const length = runs.reduce((sum, [, bytes]) => sum + bytes, 0);
+  const length = totalBytesOf(runs);
   let offset = 0;
   const isInPlace =
     mayOverwrite &&

@@ -261,6 +261,23 @@ test('a connection whose session has stopped reading queues blocks, and not one 
   expect(chunks.length).toBeLessThan(8);
 });
 
+test("a launch stream counts against the user's quota until the caller has read the stream", () => {
+  const quota = { add: jest.fn(), remove: jest.fn() };
+  const tasks = new HomeTasks(
+    {} as never,
+    {} as never,
+    undefined as never,
+    quota as never,
+    undefined as never,
+  );
+  const stream = Object.assign(new EventEmitter(), { end: jest.fn() });
+  tasks.serve(stream as never, { uid: 1000 } as never);
+  stream.emit('end');
+  expect(quota.remove).not.toHaveBeenCalled();
+  stream.emit('finish');
+  expect(quota.remove).toHaveBeenCalledTimes(1);
+});
+
 test('a launch stream gets only one refusal', () => {
   const quota = { add: () => undefined, freeBytesFor: () => Infinity };
   const tasks = new HomeTasks(

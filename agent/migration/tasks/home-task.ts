@@ -9,12 +9,10 @@ import { isDelta } from '../../../task/delta';
 import { MAX_TIMER_MS } from '../../platform/daemon/bounded-wait';
 import { whyNotRestartable } from '../policy/task-loss';
 import { TaskGeneration, type TaskHostContext } from './task-generation';
-import { StateForwarder } from './task-state';
-import { StateWait } from './task-state';
+import { StateForwarder, StateWait, TaskState } from './task-state';
 import { waitStatusOf, type MessageHandler, type TaskMessage } from './task-messages';
 import { MEMORY_LIMIT_MESSAGE, QUEUED_MESSAGE_BYTES } from './task-memory';
 import { TaskOutput } from './task-output';
-import { TaskState } from './task-state';
 
 // Larger states are pre-copied, because the downtime saved outweighs sending a state twice.
 const PRECOPY_THRESHOLD_BYTES = 4e6;
@@ -86,7 +84,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   ) {
     super();
     this.state = new TaskState(launch.state);
-    this.stateForwarder = new StateForwarder(launch.persistsState, launch.send);
+    this.stateForwarder = new StateForwarder(launch.persistsState, launch.send, this.state);
   }
 
   /** The ID of the node on which the task runs. */
@@ -98,6 +96,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     return (
       this.launch.bundle.length +
       this.state.bufferedBytes +
+      this.stateForwarder.bufferedBytes +
       this.pendingStateBytes +
       this.unreadBytes +
       this.liveGenerations.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0)
@@ -197,7 +196,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       if (refusal !== undefined) this.resumeAfterFreeze();
     }
     this.isMigrating = false;
-    this.stateForwarder.forward(this.state);
+    this.stateForwarder.forward();
     if (refusal === undefined) {
       this.nmigs += 1;
       return {
@@ -321,11 +320,12 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       from.close(); // each further invalid state would start another generation
       return void this.recover("the task's node sent an invalid state");
     }
+    if (this.launch.freeBytes() < 0) return this.end({ kind: 'failed', text: MEMORY_LIMIT_MESSAGE });
     this.checkpointOutputBytes = outputBytes;
     from.output.release(outputBytes);
     [this.losses, this.overdueSinceMs] = [0, undefined];
     const isAwaited = this.stateWait.onStateReceived(stop);
-    if (!this.isMigrating) this.stateForwarder.forward(this.state); // migrate() forwards the state afterwards
+    if (!this.isMigrating) this.stateForwarder.forward(); // migrate() forwards the state afterwards
     if (!stop) this.scheduleCheckpoint();
     else if (!isAwaited) this.resumeAfterFreeze(); // the migration was already aborted
   }
@@ -384,7 +384,8 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.hasEnded = true;
     clearTimeout(this.timer);
     this.stateWait.finish(refuse('task-exited').error);
-    for (const generation of this.generations) generation.close(); // the task's quota is free from now on
+    for (const generation of this.generations) generation.close();
+    this.state.discard();
     this.emit('ended', status);
   }
 }

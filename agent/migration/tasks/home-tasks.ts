@@ -133,11 +133,13 @@ export class HomeTasks {
     stream.on('data', (chunk: TaskChunk__Output) => chunks.push(chunk)).on('drain', () => task?.onDrain());
     for (const event of ['end', 'cancelled', 'error', 'close'] as const)
       stream.on(event, () => {
-        this.procMemory.remove(holder);
         chunks.close();
         state = undefined;
         task?.close(); // krgrun has disconnected
       });
+    // After 'end', the stream still holds whatever krgrun has not read.
+    for (const event of ['finish', 'cancelled', 'error', 'close'] as const)
+      stream.on(event, () => this.procMemory.remove(holder));
     stream.once('end', () => stream.end());
   }
 

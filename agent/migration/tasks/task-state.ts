@@ -2,7 +2,7 @@
 // and forwarding checkpoints to krgrun. A task is a JavaScript program that migrates by serializing its
 // state.
 import { refuse, type Refusal } from '../../../proto';
-import { applyDelta, isDeltaApplicable, isDelta } from '../../../task/delta';
+import { applyDelta, isDeltaApplicable, isDelta, resultBytesOf } from '../../../task/delta';
 import type { MessageHandler } from './task-messages';
 
 /**
@@ -13,6 +13,7 @@ export class TaskState {
   private latest: Buffer | undefined;
   private delta: Buffer | undefined;
   private acceptsDelta = true;
+  private resultBytes = 0; // the size of the state that `delta` produces
 
   constructor(initial?: Buffer) {
     this.latest = initial;
@@ -23,8 +24,19 @@ export class TaskState {
     return this.latest?.length ?? 0;
   }
 
+  /** Includes the growth from a delta, which can double the state. */
   get bufferedBytes(): number {
-    return this.bytes + (this.delta?.length ?? 0);
+    return this.delta === undefined ? this.bytes : Math.max(this.bytes, this.resultBytes) + this.delta.length;
+  }
+
+  /** Whether `data` is the stored checkpoint, and so counts in `bufferedBytes`. */
+  holds(data: Buffer): boolean {
+    return data === this.latest;
+  }
+
+  /** Releases the memory of a task that has ended. */
+  discard(): void {
+    this.latest = this.delta = undefined;
   }
 
   /**
@@ -33,7 +45,8 @@ export class TaskState {
    */
   update(received: Buffer): boolean {
     if (!isDelta(received)) [this.latest, this.delta] = [received, undefined];
-    else if (this.acceptsDelta && isDeltaApplicable(this.latest, received)) this.delta = received;
+    else if (this.acceptsDelta && isDeltaApplicable(this.latest, received))
+      [this.delta, this.resultBytes] = [received, resultBytesOf(received)];
     else return false;
     this.acceptsDelta = this.delta === undefined;
     return true;
@@ -104,20 +117,27 @@ export class StateWait {
  * krgrun is slow, only one checkpoint is in flight. Checkpoints are skipped until krgrun has caught up.
  */
 export class StateForwarder {
-  private isBusy = false;
+  /** The checkpoint that krgrun has not read yet. */
+  private unread: Buffer | undefined;
 
   constructor(
     private readonly isEnabled: boolean,
     private readonly send: MessageHandler,
+    private readonly state: TaskState,
   ) {}
 
-  forward(state: TaskState): void {
-    const data = this.isEnabled && !this.isBusy ? state.materialize() : undefined;
-    if (data !== undefined) this.isBusy = this.send({ kind: 'checkpoint', data }) === false;
+  /** The size of an unread checkpoint that a later checkpoint has replaced. */
+  get bufferedBytes(): number {
+    return this.unread === undefined || this.state.holds(this.unread) ? 0 : this.unread.length;
+  }
+
+  forward(): void {
+    const data = this.isEnabled && this.unread === undefined ? this.state.materialize() : undefined;
+    if (data !== undefined && this.send({ kind: 'checkpoint', data }) === false) this.unread = data;
   }
 
   /** Called when all data queued for krgrun has been sent. */
   onDrain(): void {
-    this.isBusy = false;
+    this.unread = undefined;
   }
 }

@@ -1,23 +1,22 @@
 // Tests how the states of a task (a JavaScript program that migrates without CRIU) are forwarded to a krgrun
 // process that stores them.
-import { StateForwarder } from '../../../../../agent/migration/tasks/task-state';
-import { TaskState } from '../../../../../agent/migration/tasks/task-state';
-
-const state = (text: string): TaskState => new TaskState(Buffer.from(text));
+import { StateForwarder, TaskState } from '../../../../../agent/migration/tasks/task-state';
 
 test('keeps one state in flight while krgrun is slow, and then sends the newest state', () => {
   const sent: string[] = [];
-  const forwarder = new StateForwarder(true, ({ data }) => sent.push(String(data)) < 1);
-  forwarder.forward(state('first'));
-  forwarder.forward(state('missed'));
-  forwarder.onDrain();
-  forwarder.forward(state('newest'));
+  const state = new TaskState();
+  const forwarder = new StateForwarder(true, ({ data }) => sent.push(String(data)) < 1, state);
+  for (const text of ['first', 'missed', 'newest']) {
+    if (text === 'newest') forwarder.onDrain();
+    state.update(Buffer.from(text));
+    forwarder.forward();
+  }
   expect(sent).toEqual(['first', 'newest']);
 });
 
 test('sends nothing if krgrun stores no states, or if the task has no state', () => {
   const send = jest.fn();
-  new StateForwarder(false, send).forward(state('one'));
-  new StateForwarder(true, send).forward(new TaskState());
+  new StateForwarder(false, send, new TaskState(Buffer.from('one'))).forward();
+  new StateForwarder(true, send, new TaskState()).forward();
   expect(send).not.toHaveBeenCalled();
 });
