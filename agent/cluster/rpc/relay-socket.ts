@@ -2,6 +2,7 @@
 // connection carries the process's channels (pipes, sockets and terminal) as frames over mutual TLS, and
 // sends pings while idle.
 import { connect, type TLSSocket } from 'node:tls';
+import type { TimeBudget } from '../../platform/daemon/throttle';
 import { encodeFrame, encodeJoin, FRAME, type JoinTarget } from '../../platform/wire/frames';
 import { FramedSocket } from '../../platform/native/framed-socket';
 import type { NamedMember } from './member-names';
@@ -32,6 +33,18 @@ export interface RelayPeer extends NamedMember {
   readonly port: number;
 }
 
+const frameBudgets = new WeakMap<PeerBudget, TimeBudget>();
+
+// Returns one object for all relays of a peer, so that the relays share a time slice.
+function frameBudgetOf(budget: PeerBudget): TimeBudget {
+  const frameBudget = frameBudgets.get(budget) ?? {
+    measure: (work) => budget.handleFrames(work),
+    delayMs: () => Math.min(MAX_PAUSE_MS, budget.delayMs()),
+  };
+  frameBudgets.set(budget, frameBudget);
+  return frameBudget;
+}
+
 /**
  * A framed TLS socket with liveness checks. Owners must not pause the socket, or pings would go unread. The
  * socket pauses itself, briefly, while the peer's frames have used up the peer's budget of time.
@@ -51,10 +64,7 @@ export class RelaySocket extends FramedSocket {
 
   constructor(socket: TLSSocket, budget: PeerBudget, isConnected = true) {
     super(socket.setNoDelay(true));
-    this.chargeTo({
-      measure: (work) => budget.handleFrames(work),
-      delayMs: () => Math.min(MAX_PAUSE_MS, budget.delayMs()),
-    });
+    this.chargeTo(frameBudgetOf(budget));
     socket.prependListener('data', () => {
       this.hasReceived = true;
       budget.charge(FRAME_COST_MS); // a chunk may complete no frame
