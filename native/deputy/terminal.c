@@ -20,14 +20,18 @@
 static struct home_tty *active_tty;
 
 /*
- * Job control applies only to the controlling terminal, so any other terminal counts as foreground. A tainted
- * guest does not gain the foreground when its session ends, because the terminal may go to another session.
+ * A tainted guest may only write to a terminal that is not its controlling terminal. The input is meant for
+ * the programs of the terminal's own session, and job control does not protect them from this process. After
+ * a hangup, the error is EIO, and a read must report the end of the input.
  */
+static bool is_output_only(int fd) {
+    return active_tty->is_tainted && tcgetpgrp(fd) < 0 && errno == ENOTTY;
+}
+
+/* Job control applies only to the controlling terminal, so any other usable terminal counts as foreground. */
 static bool is_foreground(int fd) {
     pid_t group = tcgetpgrp(fd);
-    if (group >= 0) return group == getpgrp();
-    /* After a hangup, the error is EIO, and a read must report the end of the input. */
-    return errno != ENOTTY || !active_tty->is_tainted || !active_tty->was_controlling;
+    return group >= 0 ? group == getpgrp() : !is_output_only(fd);
 }
 
 static bool is_hung_up(int fd) {
@@ -42,7 +46,7 @@ static bool is_hung_up(int fd) {
 static ssize_t read_terminal(struct channel *channel, void *buffer, size_t size) {
     struct kernel_termios settings;
     int fd = fdio_poll_fd(&channel->io);
-    if (active_tty->has_root_ended && !is_hung_up(fd)) {
+    if ((active_tty->has_root_ended || is_output_only(fd)) && !is_hung_up(fd)) {
         channel->read_paused = true;
         errno = EAGAIN;
         return -1;
@@ -135,7 +139,7 @@ void home_tty_end_input(struct home_tty *tty) {
 static bool must_hold_output(const struct home_tty *tty) {
     struct kernel_termios settings;
     int fd = tty->channel->io.fd;
-    return tty->is_tainted && !is_foreground(fd) && get_termios(fd, &settings) &&
+    return tty->is_tainted && tty->was_controlling && !is_foreground(fd) && get_termios(fd, &settings) &&
            (settings.local & TOSTOP) != 0;
 }
 

@@ -25,6 +25,11 @@ test.each([
     { stolen: false, unchanged: true, output: true, appliedInForeground: true },
   ],
   [
+    "only writes to a terminal that is not the job's controlling terminal",
+    'detached',
+    { stolen: false, unchanged: true, output: true },
+  ],
+  [
     'writes nothing in the background after `stty tostop`',
     'tostop',
     { background: '', foreground: 'output' },
