@@ -1,11 +1,11 @@
 /*
- * krg-confinement landlock|all|guest TID...: detects the confinement of a process that /proc does not show.
- * The agent (krgd) runs this helper as root, with thread IDs of one process. `all` also checks that each
- * thread's only seccomp filter is krgrun's. `guest` is like `all`, but skips the oldest filter, which the
- * shim has installed (lib/notify-filter.h). The exit status is an `enum verdict`.
+ * krg-confinement landlock|all|guest PID@START_TICKS/UID TID...: detects the confinement of a process that
+ * /proc does not show. The agent (krgd) runs this helper as root, with thread IDs of that process. `all` also
+ * checks that each thread's only seccomp filter is krgrun's. `guest` is like `all`, but skips the oldest
+ * filter, which the shim has installed (lib/notify-filter.h). The exit status is an `enum verdict`.
  *
- * krg-confinement filter|guest-filter TID...: checks only the seccomp filters, and so also works on the
- * threads of a frozen tree.
+ * krg-confinement filter|guest-filter PID@START_TICKS/UID TID...: checks only the seccomp filters, and so
+ * also works on the threads of a whole frozen tree.
  *
  * krg-confinement cgroup PATH AGENT_PATH: detects BPF programs that apply to a cgroup but not to the agent's.
  *
@@ -17,6 +17,7 @@
 #include "lib/linux-calls.h"
 #include "lib/outsider.h"
 #include "lib/proc.h"
+#include "lib/process-handle.h"
 #include "lib/seccomp-filter.h"
 #include "lib/short-transfers.h"
 #include "lib/text-files.h"
@@ -43,6 +44,7 @@ enum verdict {
 };
 
 enum {
+    FIRST_THREAD = 3, /* in argv */
     THREAD_TIMEOUT_S = 5,
     MAX_ATTEMPTS = 20,    /* a signal that arrives before the stop takes precedence */
     ERESTARTNOHAND = 514, /* the kernel restarts the call, unless a signal handler runs */
@@ -56,6 +58,8 @@ static const struct scope {
     {"landlock", true, false, false}, {"all", true, true, false},          {"guest", true, true, true},
     {"filter", false, true, false},   {"guest-filter", false, true, true},
 };
+
+static struct process_ref process;
 
 static void interrupt_wait(int signal_number) {
     (void)signal_number;
@@ -102,6 +106,11 @@ static enum verdict try_thread(pid_t tid, pid_t outsider, const struct scope *sc
     int status;
     if (ptrace(PTRACE_SEIZE, tid, 0, PTRACE_O_TRACESYSGOOD) != 0)
         return fail("cannot trace it, for example because a debugger does: %m"), VERDICT_UNKNOWN;
+    /* The user can delay the checks of earlier threads, and pass this thread's ID to another user's thread.
+     */
+    if (scope->checks_landlock && (syscall(SYS_tgkill, process.pid, tid, 0) != 0 ||
+                                   read_start_ticks(process.pid) != process.start_ticks))
+        die(VERDICT_UNKNOWN, "the process or one of its threads has exited");
     if (ptrace(PTRACE_INTERRUPT, tid, 0, 0) != 0 || waitpid(tid, &status, __WALL) != tid ||
         !WIFSTOPPED(status))
         return fail("it did not stop for the check"), VERDICT_UNKNOWN;
@@ -146,19 +155,20 @@ int main(int argc, char **argv) {
     if (argc == 4 && strcmp(argv[1], "cgroup") == 0)
         return has_added_cgroup_program(argv[2], argv[3], VERDICT_UNKNOWN) ? VERDICT_CGROUP_PROGRAM
                                                                            : VERDICT_FREE;
-    const struct scope *scope = argc >= 3 ? find_scope(argv[1]) : NULL;
-    if (scope == NULL)
-        die(EXIT_USAGE, "usage: krg-confinement SCOPE TID... | cgroup PATH AGENT_PATH (internal to krgd)");
+    const struct scope *scope = argc > FIRST_THREAD ? find_scope(argv[1]) : NULL;
+    if (scope == NULL || !parse_process_ref(atoi(argv[2]), argv[2], &process))
+        die(EXIT_USAGE,
+            "usage: krg-confinement SCOPE PROCESS TID... | cgroup PATH AGENT_PATH (internal to krgd)");
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
     alarm(THREAD_TIMEOUT_S);
     pid_t outer_pid = 0;
     const pid_t outsider =
-        scope->checks_landlock ? create_outsider_for(parse_thread(argv[2]), &outer_pid) : 0;
+        scope->checks_landlock ? create_outsider_for(parse_thread(argv[FIRST_THREAD]), &outer_pid) : 0;
     enum verdict verdict = VERDICT_FREE;
-    for (int i = 2; i < argc && verdict == VERDICT_FREE; i++) {
+    for (int i = FIRST_THREAD; i < argc && verdict == VERDICT_FREE; i++) {
         const pid_t tid = parse_thread(argv[i]);
         verdict = inspect_thread(tid, outsider, scope);
-        if (verdict != VERDICT_UNKNOWN || i == 2 || kill(tid, 0) == 0) continue;
+        if (verdict != VERDICT_UNKNOWN || i == FIRST_THREAD || kill(tid, 0) == 0) continue;
         verdict = VERDICT_FREE; /* a further thread has exited */
         clear_failure();
     }

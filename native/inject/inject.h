@@ -118,5 +118,5 @@ pid_t create_memory_holder(const struct tracee *tracee, const struct payload *pa
  */
 bool clear_exit_futexes(const struct tracee *tracee, const struct payload *payload, bool *stop_pending);
 
-/* Kills the memory holder during a rollback. Does nothing if `holder` is not positive. */
-void kill_memory_holder(pid_t holder);
+/* Kills the memory holder during a rollback. Does nothing if there is no holder. */
+void kill_memory_holder(void);

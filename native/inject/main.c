@@ -25,6 +25,7 @@
 #include "lib/cgroup-files.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 #include "lib/proc.h"
 #include "lib/text-files.h"
 #include "lib/traced-process.h"
@@ -119,7 +120,7 @@ static void parse_options(int argc, char **argv, struct inject_options *options)
 struct injection {
     struct inject_options options;
     struct tracee tracee;
-    int memory;
+    int memory, pidfd;
     struct payload payload;
     char cgroups[8192]; /* the original contents of /proc/PID/cgroup */
     pid_t holder;       /* the memory holder; 0: not requested or not yet created; -1: failed */
@@ -188,7 +189,7 @@ static bool prepare_exec(struct injection *injection) {
 static bool run_exec(struct injection *injection) {
     struct user_regs_struct after;
     switch (run_leader(&injection->tracee, &injection->stop_pending)) {
-    case OUTCOME_EXECUTED: return true;
+    case OUTCOME_EXECUTED: injection->tracee.count = 1; return true;
     case OUTCOME_IDLE:
         if (ptrace(PTRACE_GETREGS, injection->options.pid, NULL, &after) != 0)
             return fail("cannot read the registers: %m");
@@ -235,6 +236,7 @@ static bool inject(struct injection *injection) {
     if (!is_expected_process(injection) || !seize_all(&injection->tracee, pid) ||
         !is_expected_process(injection))
         return false;
+    if ((injection->pidfd = pidfd_open(pid)) < 0) return fail("cannot open process %d: %m", pid);
     injection->memory = open_memory(pid);
     if (injection->memory < 0) return false;
     injection->wake = injection->options.wake && injection->tracee.stopped;
@@ -269,11 +271,17 @@ static void return_to_cgroups(const struct injection *injection) {
  * Restores the memory, threads, descriptor flags and cgroups of the process, but does not undo
  * clear_exit_futexes(). All threads are stopped under ptrace when the process returns to the frozen cgroup,
  * so the threads are frozen as soon as they are detached.
+ *
+ * A process that is out of control stays where it is, because another process could have taken its PID. Such
+ * a process can run only the stub.
  */
 static void roll_back(struct injection *injection) {
-    kill_memory_holder(injection->holder);
+    kill_memory_holder();
     if (!injection->leader_lost) restore_cloexec(injection);
-    if (injection->left_frozen_cgroup) return_to_cgroups(injection);
+    if (injection->left_frozen_cgroup) {
+        if (is_pid_pinned(&injection->tracee)) return_to_cgroups(injection);
+        else injection->leader_lost = true;
+    }
     if (!injection->leader_lost) {
         remove_payload(&injection->payload, injection->memory);
         restore_threads(&injection->tracee);
@@ -308,16 +316,17 @@ static void release_deputy(struct injection *injection) {
     } else if (injection->stop_pending || injection->tracee.stopped) {
         wait_until_listening(injection);
         if (injection->stop_pending && !is_signal_pending(injection->options.pid, SIGCONT))
-            kill(injection->options.pid, SIGSTOP);
+            signal_pidfd(injection->pidfd, SIGSTOP, false);
     } else if (injection->options.was_stopped && !is_signal_pending(injection->options.pid, SIGTSTP)) {
         /*
          * The process was continued after the dump. The deputy forwards this SIGCONT to the migrated copy,
          * which is still stopped. CRIU also counts a process with a pending SIGTSTP as stopped. A SIGCONT
          * would have discarded that signal.
          */
-        kill(injection->options.pid, SIGCONT);
+        signal_pidfd(injection->pidfd, SIGCONT, false);
     }
-    if (injection->options.final_cgroup_procs != NULL)
+    /* The agent moves a deputy that is left behind. */
+    if (injection->options.final_cgroup_procs != NULL && is_pid_pinned(&injection->tracee))
         move_to_cgroup(injection->options.final_cgroup_procs, injection->options.pid);
     ptrace(PTRACE_DETACH, injection->options.pid, NULL, NULL);
 }

@@ -6,6 +6,7 @@
 #include "inject/inject.h"
 
 #include "lib/errors.h"
+#include "lib/linux-calls.h"
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -19,6 +20,16 @@
 enum stop { STOP_CLONED, STOP_IDLE, STOP_EXITED, STOP_LOST };
 
 static const char TIMED_OUT[] = "timed out";
+
+/* A process that the stub has cloned. The user can free its PID at any time, so signals go through the pidfd.
+ */
+struct child {
+    pid_t pid; /* -1 if there is no such process */
+    int pidfd;
+};
+
+static const struct child NO_CHILD = {-1, -1};
+static struct child holder = {-1, -1};
 
 /*
  * Lets one thread run the stub (the code that krg-inject has written into the process) until the thread
@@ -42,59 +53,63 @@ static enum stop run_stub(pid_t tid, int *status, bool *stop_pending) {
 }
 
 /*
- * Returns the PID of the process that `parent` has just cloned, or -1. The child is stopped before its first
- * instruction, and is killed if krg-inject exits without detaching.
+ * Returns the process that `parent` has just cloned, or NO_CHILD. The child is stopped before its first
+ * instruction, and is killed if krg-inject exits without detaching. A thread has no pidfd, and is rejected.
  */
-static pid_t attach_new_child(pid_t parent) {
-    unsigned long child = 0;
+static struct child attach_new_child(pid_t parent) {
+    unsigned long message = 0;
     int status;
-    if (ptrace(PTRACE_GETEVENTMSG, parent, NULL, &child) != 0) return -1;
-    if (waitpid((pid_t)child, &status, __WALL) != (pid_t)child || !WIFSTOPPED(status)) return -1;
-    return set_trace_options((pid_t)child, PTRACE_O_TRACECLONE | PTRACE_O_EXITKILL) ? (pid_t)child : -1;
+    if (ptrace(PTRACE_GETEVENTMSG, parent, NULL, &message) != 0) return NO_CHILD;
+    const pid_t pid = (pid_t)message;
+    if (waitpid(pid, &status, __WALL) != pid || !WIFSTOPPED(status)) return NO_CHILD;
+    /* The options can be set only if the pidfd's process is still the tracee. */
+    const int pidfd = pidfd_open(pid);
+    const bool is_traced = set_trace_options(pid, PTRACE_O_TRACECLONE | PTRACE_O_EXITKILL);
+    return is_traced && pidfd >= 0 ? (struct child){pid, pidfd} : NO_CHILD;
 }
 
-static bool freeze_holder(pid_t holder, const char *cgroup_procs) {
+static bool freeze_holder(const char *cgroup_procs) {
     char text[32];
-    snprintf(text, sizeof text, "%d", holder);
+    snprintf(text, sizeof text, "%d", holder.pid);
     if (write_text(cgroup_procs, text) != 0)
-        return fail("cannot move process %d to %s: %m", holder, cgroup_procs);
+        return fail("cannot move process %d to %s: %m", holder.pid, cgroup_procs);
     /* The holder is stopped under ptrace, so it is frozen as soon as it is detached. */
-    return ptrace(PTRACE_DETACH, holder, NULL, NULL) == 0 ||
-           fail("cannot detach from process %d: %m", holder);
+    return ptrace(PTRACE_DETACH, holder.pid, NULL, NULL) == 0 ||
+           fail("cannot detach from process %d: %m", holder.pid);
 }
 
-void kill_memory_holder(pid_t holder) {
-    if (holder <= 0) return;
-    kill(holder, SIGKILL);
-    /* A tracer must collect a traced holder's exit before the parent, init, can reap the holder. */
-    waitpid(holder, NULL, __WALL);
+static void kill_child(struct child child) {
+    if (child.pid < 0) return;
+    signal_pidfd(child.pidfd, SIGKILL, false);
+    /* A tracer must collect a tracee's exit before the parent can reap the tracee. */
+    waitpid(child.pid, NULL, __WALL);
+}
+
+void kill_memory_holder(void) {
+    kill_child(holder);
+    holder = NO_CHILD;
 }
 
 /*
  * Runs `intermediate`, a child of the traced process that clones the holder and exits. The holder is thus
  * reparented to init.
  */
-static pid_t create_via_intermediate(pid_t intermediate, const char *cgroup_procs) {
+static void create_via_intermediate(struct child intermediate, const char *cgroup_procs) {
     int status;
     bool ignored;
-    pid_t holder = -1;
-    enum stop stop = run_stub(intermediate, &status, &ignored);
+    enum stop stop = run_stub(intermediate.pid, &status, &ignored);
     if (stop == STOP_CLONED) {
-        holder = attach_new_child(intermediate);
-        if (holder < 0 || !freeze_holder(holder, cgroup_procs)) {
+        holder = attach_new_child(intermediate.pid);
+        if (holder.pid < 0 || !freeze_holder(cgroup_procs)) {
             fail("the memory holder process exited");
-            kill_memory_holder(holder);
-            holder = -1;
+            kill_memory_holder();
         }
-        stop = run_stub(intermediate, &status, &ignored);
+        stop = run_stub(intermediate.pid, &status, &ignored);
     } else if (stop == STOP_EXITED) {
         fail("cannot create the memory holder process: %s",
              WIFEXITED(status) ? strerror(WEXITSTATUS(status)) : "killed");
     }
-    if (stop == STOP_EXITED) return holder;
-    kill(intermediate, SIGKILL);
-    waitpid(intermediate, NULL, __WALL);
-    return holder;
+    if (stop != STOP_EXITED) kill_child(intermediate);
 }
 
 static bool redirect_leader(const struct tracee *tracee, const struct payload *payload) {
@@ -107,19 +122,19 @@ pid_t create_memory_holder(const struct tracee *tracee, const struct payload *pa
                            const char *cgroup_procs, bool *stop_pending) {
     int status;
     struct user_regs_struct after;
-    pid_t pid = tracee->pid, holder = -1;
+    const pid_t pid = tracee->pid;
     if (!set_trace_options(pid, PTRACE_O_TRACECLONE) || !redirect_leader(tracee, payload)) return -1;
     enum stop stop = run_stub(pid, &status, stop_pending);
     if (stop == STOP_CLONED) {
-        pid_t intermediate = attach_new_child(pid);
-        if (intermediate > 0) holder = create_via_intermediate(intermediate, cgroup_procs);
+        const struct child intermediate = attach_new_child(pid);
+        if (intermediate.pid > 0) create_via_intermediate(intermediate, cgroup_procs);
         else fail("the cloned process exited unexpectedly");
         stop = run_stub(pid, &status, stop_pending);
     } else if (stop == STOP_IDLE && ptrace(PTRACE_GETREGS, pid, NULL, &after) == 0) {
         fail("cannot create the memory holder process: %s", strerror(stub_error(&after)));
     }
-    if (stop == STOP_IDLE && set_trace_options(pid, 0) && stop_again(pid, pid)) return holder;
-    kill_memory_holder(holder);
+    if (stop == STOP_IDLE && set_trace_options(pid, 0) && stop_again(pid, pid)) return holder.pid;
+    kill_memory_holder();
     return fail("lost ptrace control of process %d", pid), -1;
 }
 

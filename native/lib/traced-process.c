@@ -253,6 +253,19 @@ bool run_until_ppoll(const struct tracee *tracee, long long deadline_ms, bool *s
     return fail("process %d did not finish starting: timed out", pid);
 }
 
+bool is_pid_pinned(const struct tracee *tracee) {
+    enum { FIELDS_BEFORE_THREADS = 17 }; /* from the state on; see proc_pid_stat(5) */
+    char text[1024];
+    unsigned long unused;
+    const char *field = read_stat(tracee->pid, text, sizeof text);
+    for (int i = 0; i < FIELDS_BEFORE_THREADS && field != NULL; i++) field = strchr(field + 1, ' ');
+    /* The count comes first. If the known threads are still stopped afterwards, there has been no other. */
+    bool is_pinned = field != NULL && atoi(field) == tracee->count;
+    for (int i = 0; i < tracee->count && is_pinned; i++)
+        is_pinned = trace(PTRACE_GETEVENTMSG, tracee->threads[i].tid, 0, &unused) == 0;
+    return is_pinned;
+}
+
 bool restore_threads(const struct tracee *tracee) {
     bool ok = true;
     for (int i = 0; i < tracee->count; i++) {

@@ -94,6 +94,13 @@ bool run_until_ppoll(const struct tracee *tracee, long long deadline_ms, bool *s
  */
 bool stop_again(pid_t pid, pid_t tid);
 
+/*
+ * Returns whether all threads of the process are stopped under ptrace. The PID then cannot pass to another
+ * process before the tracer's next wait, so the tracer may use the PID, for example in cgroup.procs. A traced
+ * main thread alone is not enough, because execve(2) in an untraced thread releases the main thread.
+ */
+bool is_pid_pinned(const struct tracee *tracee);
+
 /* Restores the original registers and signal masks of all threads. */
 bool restore_threads(const struct tracee *tracee);
 

@@ -367,8 +367,7 @@ void guest_rewind(struct guest *guest) {
 static void kill_if_in_tree(const struct plan *plan, uint32_t pid, uint32_t root) {
     const int pidfd = pidfd_open((pid_t)pid);
     if (pidfd < 0) return;
-    if (is_guest_process(plan, pid) && is_descendant(pid, root))
-        syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
+    if (is_guest_process(plan, pid) && is_descendant(pid, root)) signal_pidfd(pidfd, SIGKILL, false);
     close(pidfd);
 }
 

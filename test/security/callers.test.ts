@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { encodeControl } from '../../agent/platform/wire/control';
 import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
+import { probedProcess } from '../helpers/confinement-probe';
 import { eventually } from '../helpers/eventually';
 import { launchClaims, programState } from '../helpers/launch-claims';
 import { startLab, type Lab } from '../helpers/lab';
@@ -153,7 +154,7 @@ while not os.path.exists("/var/tmp/escaped"):
     const helper = join(__dirname, '../../native/build/krg-confinement');
     const slowly = 'strace -o /dev/null -e inject=ptrace:delay_exit=50000';
     const { stdout } = await shell(
-      `${slowly} ${helper} all ${pid}; echo $?; kill ${pid}; test -e /var/tmp/escaped || echo confined`,
+      `${slowly} ${helper} all ${probedProcess(pid)}; echo $?; kill ${pid}; test -e /var/tmp/escaped || echo confined`,
     );
     expect(stdout).toBe('4\nconfined\n'); // 4: a filter other than krgrun's
   });
@@ -403,7 +404,9 @@ test('maps no parasite code into a process in a Landlock domain', async () => {
 
 test('confines the process that the Landlock probe starts, before the user can trace that process', async () => {
   const probe = join(__dirname, '../../native/build/krg-confinement');
-  const { code, stderr } = await shell(`strace -f -e seccomp,setresuid ${probe} landlock ${bystander.pid}`);
+  const { code, stderr } = await shell(
+    `strace -f -e seccomp,setresuid ${probe} landlock ${probedProcess(bystander.pid)}`,
+  );
   expect(stderr).toMatch(/SECCOMP_SET_MODE_FILTER.* = 0\n[^]*setresuid\(/);
   expect(code).toBe(0);
 });

@@ -4,6 +4,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { probeArguments } from '../helpers/confinement-probe';
 import { eventually } from '../helpers/eventually';
 
 const NATIVE = join(__dirname, '../../native/build');
@@ -44,7 +45,7 @@ libc = ctypes.CDLL(None)
 if libc.syscall(56, 0x4000 | 17, 0, 0, 0, 0) == 0: print(flush=True); libc.getchar()`; // CLONE_VFORK | SIGCHLD
   const probed = spawn('/usr/bin/python3', ['-c', program]);
   await once(probed.stdout, 'data');
-  const helper = spawn(join(NATIVE, 'krg-confinement'), ['landlock', String(probed.pid)]);
+  const helper = spawn(join(NATIVE, 'krg-confinement'), probeArguments('landlock', probed.pid));
   try {
     const findOutsider = (): number => Number(readProc(helper.pid, `task/${helper.pid}/children`));
     await eventually(
@@ -65,7 +66,8 @@ libc = ctypes.CDLL(None)
 TRACEME, CONT, SETOPTIONS, TRACE_FORK_AND_EXIT, EVENT_EXIT = 0, 7, 0x4200, 0x42, 6
 service = subprocess.Popen(["setpriv", "--bounding-set=-all", "sh", "-c", "echo; read pid; ls -a /proc/$pid/root/ /proc/$pid/cwd/.."], stdin=-1, stdout=-1)
 service.stdout.readline()
-helper = subprocess.Popen([sys.argv[1], "landlock", str(service.pid)], preexec_fn=lambda: libc.ptrace(TRACEME, 0, 0, 0))
+start_ticks = open(f"/proc/{service.pid}/stat").read().split()[21]
+helper = subprocess.Popen([sys.argv[1], "landlock", f"{service.pid}@{start_ticks}/0", str(service.pid)], preexec_fn=lambda: libc.ptrace(TRACEME, 0, 0, 0))
 while (stop := os.wait())[1] >> 16 != EVENT_EXIT:
     libc.ptrace(SETOPTIONS, stop[0], 0, TRACE_FORK_AND_EXIT)
     libc.ptrace(CONT, stop[0], 0, 0)

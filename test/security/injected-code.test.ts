@@ -26,6 +26,7 @@ import { type ProcessRef } from '../../agent/platform/linux/proc/process-ref';
 import { encodeControl } from '../../agent/platform/wire/control';
 import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 import { ATTACKER } from '../helpers/attacker';
+import { probeArguments } from '../helpers/confinement-probe';
 import { eventually } from '../helpers/eventually';
 import { compileFixture, scratchDirectory } from '../helpers/migration';
 
@@ -114,7 +115,10 @@ test.each(Object.keys(TRACERS))(
 );
 
 test.each([
-  ['krg-confinement', (pid: number) => execFileSync(join(native, 'krg-confinement'), ['landlock', `${pid}`])],
+  [
+    'krg-confinement',
+    (pid: number) => execFileSync(join(native, 'krg-confinement'), probeArguments('landlock', pid)),
+  ],
   [
     'krg-precopy',
     (pid: number) => {

@@ -8,7 +8,12 @@ import { argumentBytesLimit } from '../../platform/native/proc-memory-reader';
 import type { AgentContext } from '../../context';
 import type { FrozenTrees } from '../source/frozen-trees';
 import type { PostcopyServer } from '../source/postcopy-server';
-import { hasPid, identifyProcesses } from '../../platform/linux/proc/process-ref';
+import {
+  hasPid,
+  identifyProcesses,
+  killProcess,
+  type StartedProcess,
+} from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<
   AgentContext,
@@ -63,23 +68,14 @@ async function killStrayHelpers(
   // Both ends of a sandbox have the same ID, and run on the same node if a tree returns home with connections.
   const [remoteIds, homeIds] = [new Set(agent.sandboxes.ids()), new Set(agent.fileServers.ids())];
   agent.table.refresh();
-  for (const { outerPid, program, args } of await listHelpers(agent)) {
+  for (const { program, args, ...helper } of await listHelpers(agent)) {
     const [first = '', second = ''] = args;
     const sandboxIds = first === 'remote' ? remoteIds : homeIds;
     const isStray =
       (program === 'krg-shim' && Number(first) > 0 && !recordedGuests.has(`${first}.${second}`)) ||
       (program === 'krg-pages' && !links.has(second)) ||
       (['krg-homefs', 'krg-netproxy'].includes(program) && !sandboxIds.has(second));
-    if (isStray) killIfAlive(outerPid);
-  }
-}
-
-// A helper can consist of several processes, which exit when the first is killed.
-function killIfAlive(outerPid: number): void {
-  try {
-    process.kill(outerPid, 'SIGKILL');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+    if (isStray) killProcess(helper);
   }
 }
 
@@ -88,15 +84,15 @@ function killIfAlive(outerPid: number): void {
  * be reached.
  */
 export async function killUnreachablePages(agent: Dependencies, id: string): Promise<void> {
-  for (const { outerPid, program, args } of await listHelpers(agent))
-    if (program === 'krg-pages' && args[1] === id) killIfAlive(outerPid);
+  for (const { program, args, ...helper } of await listHelpers(agent))
+    if (program === 'krg-pages' && args[1] === id) killProcess(helper);
 }
 
 // Any user can execute one of krg's programs, and can then block reads of its command line.
 async function listHelpers({
   files,
   table,
-}: Dependencies): Promise<{ outerPid: number; program: string; args: string[] }[]> {
+}: Dependencies): Promise<(StartedProcess & { program: string; args: string[] })[]> {
   const helpers = table.all().filter(({ kind }) => kind === 'krg');
   const commandLines = await files.procMemory.arguments(helpers);
   return helpers.flatMap(({ outerPid, stat: { startTicks } }, index) => {
@@ -104,7 +100,7 @@ async function listHelpers({
     // A user's many processes shorten all command lines, and a truncated ID must not pass for an unknown one.
     const isComplete = [path, ...args.slice(0, 2)].join(' ').length < argumentBytesLimit(helpers.length);
     return isComplete && hasPid({ outerPid, startTicks })
-      ? [{ outerPid, program: basename(path), args }]
+      ? [{ outerPid, startTicks, program: basename(path), args }]
       : [];
   });
 }

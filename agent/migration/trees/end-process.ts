@@ -1,7 +1,7 @@
 // Kills a guest (a migrated process) at the request of its home node. The home node sends the request when
 // the deputy, the guest's stand-in on the home node, has ended. The guest must not outlive its deputy.
 import type { TerminateRequest__Output, Outcome } from '../../../proto';
-import { attempt } from '../../platform/linux/proc/proc';
+import { killProcess } from '../../platform/linux/proc/process-ref';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { EnclosingGuest } from './guests';
 import type { AgentContext } from '../../context';
@@ -41,7 +41,7 @@ export function endGuestProcess(
   const targets = treeProcesses.filter((process) => process === ended || shouldKill(process));
   if (guest !== undefined && targets.some(({ pid }) => pid === guest.record.pid))
     guest.isKillRequested = true;
-  for (const process of targets) kill(process);
+  for (const { outerPid, stat } of targets) killProcess({ outerPid, startTicks: stat.startTicks });
   if (guest === undefined || !belongsToTree(guest)) return {};
   if (hasDeputies) guest.hasLostDeputy = true;
   else agent.guests.markDeputiesEnded(guest);
@@ -49,8 +49,4 @@ export function endGuestProcess(
   const usage = agent.guests.usageOf(processPid);
   if (guest.record.rootEnded !== true) agent.guests.endWhenEmpty(guest); // the request may be a repetition
   return { usage };
-}
-
-function kill({ outerPid }: NodeProcess): void {
-  attempt(() => process.kill(outerPid, 'SIGKILL'));
 }

@@ -25,7 +25,7 @@ import { settlesWithin } from '../daemon/bounded-wait';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { bytesOf, isValidUtf8 } from '../../../proto/byte-text';
 import { homeNode } from '../../../proto/pid';
-import { readCgroupFile, writeCgroupFile } from './cgroup-files';
+import { addToCgroupIf, readCgroupFile, writeCgroupFile } from './cgroup-files';
 import {
   limitLevels,
   LIMIT_FILES,
@@ -570,13 +570,14 @@ export class Cgroups {
    * Moves a process into a cgroup. Returns false if the process has exited.
    *
    * cgroup.procs accepts only a PID, and the write can wait for milliseconds before the kernel looks up the
-   * PID. A process that has taken the PID meanwhile is new, and so returns to the cgroup of its parent.
+   * PID. A process that has taken the PID meanwhile, for itself or for a thread, moves on to the cgroup of its parent.
    */
   static tryAdd(path: string, process: StartedProcess): boolean {
-    if (!hasPid(process) || !addIfAlive(path, process.outerPid)) return false;
+    if (!hasPid(process) || !addIfAlive(path, process)) return false;
     if (hasPid(process)) return true;
     const parentCgroup = readCgroupPath(readStat(process.outerPid)?.ppid ?? 0);
-    if (parentCgroup !== undefined && Cgroups.pidsIn(path).includes(process.outerPid))
+    const threads = attempt(() => readCgroupFile(path, 'cgroup.threads').split('\n')) ?? [];
+    if (parentCgroup !== undefined && threads.includes(String(process.outerPid)))
       evict(path, process.outerPid, join(findCgroup2Mount() ?? '', parentCgroup));
     return false;
   }
@@ -714,10 +715,9 @@ export class Cgroups {
   }
 }
 
-function addIfAlive(path: string, pid: number): boolean {
+function addIfAlive(path: string, process: StartedProcess): boolean {
   try {
-    Cgroups.add(path, pid);
-    return true;
+    return addToCgroupIf(path, process.outerPid, () => hasPid(process));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
     throw error;

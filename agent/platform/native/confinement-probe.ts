@@ -7,6 +7,7 @@ import { createDeviceCheck } from '../linux/device-cgroup';
 import type { Cgroups } from '../linux/cgroups';
 import { execFile, ProgramFailure } from '../linux/child-process';
 import { attempt } from '../linux/proc/proc';
+import { refSuffix } from '../linux/proc/process-ref';
 
 const BACKSTOP_TIMEOUT_MS = 30_000; // the helper itself gives up on a thread after 5 s
 const MAX_REMEMBERED_PROCESSES = 4096;
@@ -62,8 +63,8 @@ export async function probeConfinement(
   tids: readonly number[] = [process.outerPid],
 ): Promise<ProbeResult> {
   const { outerPid, startTicks, procInode } = process;
-  const args = [scope, ...tids.map(String)];
-  const key = [startTicks, procInode, ...args].join(' ');
+  const args = [scope, `${outerPid}${refSuffix({ outerPid, startTicks, uid: 0 })}`, ...tids.map(String)];
+  const key = [procInode, ...args].join(' ');
   for (let other = running.get(outerPid); other !== undefined; other = running.get(outerPid)) {
     if (other.key === key) return other.result;
     await other.result;

@@ -90,6 +90,11 @@ export function isDying({ outerPid, startTicks }: StartedProcess): boolean {
   return stat?.startTicks !== startTicks || (stat.flags & (PF_EXITING | PF_SIGNALED)) !== 0;
 }
 
+/** Kills a process, unless the process has exited. Use this instead of `process.kill` for an earlier listing. */
+export function killProcess(target: StartedProcess): void {
+  if (hasPid(target)) attempt(() => process.kill(target.outerPid, 'SIGKILL'));
+}
+
 /** Kills the process group that `leader` has created, unless another process has taken the leader's PID. */
 export function killGroup(leader: StartedProcess): void {
   const startTicks = readStat(leader.outerPid)?.startTicks ?? leader.startTicks; // a group can outlive its leader
