@@ -51,6 +51,13 @@ export const TASKS_REFUSALS = {
     summary: 'The received bundle has the wrong hash.',
     remedy: 'Start the task again.',
   },
+  'task-bundle-too-large': {
+    kind: 'bad-input',
+    message: ({ limitMiB }: { limitMiB: number }) =>
+      `the task's code, with its imports, exceeds ${limitMiB} MiB`,
+    summary: "A task's bundled code is too large.",
+    remedy: 'Read large data from a file instead of importing it.',
+  },
   'task-caller-exited': {
     kind: 'not-found',
     message: ({ pid }: { pid: number }) => `process ${pid}, which requested the task, has exited`,

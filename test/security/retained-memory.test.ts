@@ -42,6 +42,7 @@ import { TaskHost } from '../../agent/migration/tasks/task-host';
 import { TaskMemoryQuota } from '../../agent/migration/tasks/task-memory';
 import {
   ChunkReader,
+  ChunkWriter,
   type MessageHandler,
   type TaskMessage,
 } from '../../agent/migration/tasks/task-messages';
@@ -586,13 +587,14 @@ describe('the quota of tasks', () => {
     };
     const peers = { self: { id: 1 }, members: [], name: () => 'n1' };
     const texts: string[] = [];
+    const writer = new ChunkWriter({ writable: true, write: ({ text = '' }) => (texts.push(text), false) });
     const task: HomeTask = new HomeTask(
       { peers, localHost } as never,
       {
         start: { checkpointMs },
         bundle: EMPTY,
-        send: ({ text = '' }: TaskMessage) => (texts.push(text), false),
-        freeBytes: () => (2 << 20) - task.bufferedBytes,
+        send: (message: TaskMessage) => writer.send(message),
+        freeBytes: () => (2 << 20) - task.bufferedBytes - writer.unsentBytes(),
       } as never,
     );
     cleanups.push(() => task.close());

@@ -261,25 +261,8 @@ test('a connection whose session has stopped reading queues blocks, and not one 
   expect(chunks.length).toBeLessThan(8);
 });
 
-test("a launch stream counts against the user's quota until the caller has read the stream", () => {
-  const quota = { add: jest.fn(), remove: jest.fn() };
-  const tasks = new HomeTasks(
-    {} as never,
-    {} as never,
-    undefined as never,
-    quota as never,
-    undefined as never,
-  );
-  const stream = Object.assign(new EventEmitter(), { end: jest.fn() });
-  tasks.serve(stream as never, { uid: 1000 } as never);
-  stream.emit('end');
-  expect(quota.remove).not.toHaveBeenCalled();
-  stream.emit('finish');
-  expect(quota.remove).toHaveBeenCalledTimes(1);
-});
-
 test('a launch stream gets only one refusal', () => {
-  const quota = { add: () => undefined, freeBytesFor: () => Infinity };
+  const quota = { addForCall: () => undefined, freeBytesFor: () => Infinity };
   const tasks = new HomeTasks(
     {} as never,
     {} as never,
@@ -292,5 +275,7 @@ test('a launch stream gets only one refusal', () => {
   tasks.serve(stream as never, { uid: 1000, isOwner: true } as never);
   const launch = { kind: 'launch', data: Buffer.alloc(0), start: { pid: -1 } };
   for (let count = 0; count < 3; count++) stream.emit('data', launch);
-  expect(write.mock.calls).toEqual([[expect.objectContaining({ refusalCode: 'task-caller-exited' })]]);
+  expect(write.mock.calls).toEqual([
+    [expect.objectContaining({ refusalCode: 'task-caller-exited' }), expect.any(Function)],
+  ]);
 });

@@ -94,6 +94,8 @@ const LOCAL_REPLIES = new HeapPool({
   guaranteedBytes: 1 << 20,
 });
 
+const ENDED_STREAM_GRACE_MS = 5000; // lets the status reach the socket
+
 /**
  * Creates the interceptor that charges a local user for the largest request of each call, and for a unary call's reply,
  * until the call's stream has closed. A streaming handler limits its own queue.
@@ -122,6 +124,11 @@ export function limitLocalCalls(uid: number): ServerInterceptor {
       heldBytes = bytes;
       pass(message);
     });
+    // The call has ended, and counts against no limit any more, but its stream keeps the replies that are unread.
+    if (responseStream)
+      listener.withOnCancel(() => {
+        if (!stream.destroyed) setTimeout(() => stream.destroy(), ENDED_STREAM_GRACE_MS).unref();
+      });
     const responder = new ResponderBuilder().withStart((next) => next(listener.build()));
     if (!responseStream)
       responder.withSendMessage((reply: unknown, send) => {

@@ -11,7 +11,7 @@ import { whyNotRestartable } from '../policy/task-loss';
 import { TaskGeneration, type TaskHostContext } from './task-generation';
 import { StateForwarder, StateWait, TaskState } from './task-state';
 import { waitStatusOf, type MessageHandler, type TaskMessage } from './task-messages';
-import { MEMORY_LIMIT_MESSAGE, QUEUED_MESSAGE_BYTES } from './task-memory';
+import { MEMORY_LIMIT_MESSAGE } from './task-memory';
 import { TaskOutput } from './task-output';
 
 // Larger states are pre-copied, because the downtime saved outweighs sending a state twice.
@@ -20,6 +20,7 @@ const OUTPUT_CHECKPOINT_THRESHOLD_BYTES = 16 << 20; // This much buffered output
 // With this much buffered output, the task evidently never checkpoints, and is ended.
 const MAX_BUFFERED_OUTPUT_BYTES = 256 << 20;
 const MAX_FINAL_TEXT_CHARS = 1000;
+const MAX_SIGNAL_CHARS = 16;
 
 /** The task and the connection that krgrun provides at launch. */
 export interface TaskLaunch {
@@ -27,8 +28,6 @@ export interface TaskLaunch {
   readonly bundle: Buffer;
   /** Sends a message to krgrun. */
   readonly send: MessageHandler;
-  /** The signed checkpoint to resume from, if krgrun has one. */
-  readonly state: Buffer | undefined;
   /** True if krgrun saves checkpoints to disk. */
   readonly persistsState: boolean;
   /** Returns the user's remaining quota of agent memory, in bytes. */
@@ -64,26 +63,28 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private overdueSinceMs: number | undefined;
   private generationCounter = 0;
   private current: TaskGeneration | undefined;
-  /** Includes every open generation: the current one, those being started, and one being replaced. */
-  private generations: readonly TaskGeneration[] = [];
+  /** The open generations: the current one, those being started, and one being replaced. */
+  private readonly generations = new Set<TaskGeneration>();
   private readonly state: TaskState;
   private readonly stateForwarder: StateForwarder;
   private checkpointOutputBytes = 0; // bytes of output that the current generation wrote before the latest checkpoint
   private losses = 0;
   private isMigrating = false;
-  private unreadBytes = 0; // queued for krgrun since krgrun fell behind; 0 while krgrun keeps up
+  private isClientBehind = false; // krgrun has not read the queued messages
   private pendingStateBytes = 0; // size of a checkpoint that waits for the preceding output
   private pendingFullState: Buffer | undefined; // the latest waiting checkpoint with a full state
   private hasEnded = false;
   private readonly stateWait = new StateWait();
   private timer: NodeJS.Timeout | undefined;
 
+  /** @param initialState the signed checkpoint to resume from, if krgrun has one */
   constructor(
     private readonly hostContext: TaskHostContext,
     readonly launch: TaskLaunch,
+    initialState?: Buffer,
   ) {
     super();
-    this.state = new TaskState(launch.state);
+    this.state = new TaskState(initialState);
     this.stateForwarder = new StateForwarder(launch.persistsState, launch.send, this.state);
   }
 
@@ -92,20 +93,20 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     return this.current?.node ?? this.hostContext.peers.self.id;
   }
 
+  /** The memory that the task holds, apart from the messages that wait for krgrun. */
   get bufferedBytes(): number {
-    return (
-      this.launch.bundle.length +
-      this.state.bufferedBytes +
-      this.stateForwarder.bufferedBytes +
-      this.pendingStateBytes +
-      this.unreadBytes +
-      this.liveGenerations.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0)
+    const { buffers } = this;
+    // A lost generation keeps its buffered output until another generation becomes current.
+    const generations = [...new Set([...this.generations, ...(this.current ? [this.current] : [])])];
+    return generations.reduce(
+      (sum, generation) => sum + generation.bufferedBytes(buffers),
+      this.launch.bundle.length + this.state.bufferedBytes + this.pendingStateBytes,
     );
   }
 
-  // A lost generation keeps its buffered output until another generation becomes current.
-  private get liveGenerations(): TaskGeneration[] {
-    return this.generations.filter((generation) => !generation.isClosed || generation === this.current);
+  /** The bundle and the state, which `bufferedBytes` includes, and which can also wait in a stream. */
+  get buffers(): ReadonlySet<Buffer> {
+    return new Set([this.launch.bundle, ...this.state.buffers]);
   }
 
   get cpuMs(): number {
@@ -173,9 +174,10 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     const nextGeneration: TaskGeneration = new TaskGeneration(this.hostContext, node, start, bundle, output, {
       receive: (message) => this.receive(message, nextGeneration),
       onLost: (message) => (nextGeneration === this.current ? void this.recover(message) : undefined),
+      onClosed: () => this.generations.delete(nextGeneration),
       freeBytes,
     });
-    this.generations = [...this.liveGenerations, nextGeneration];
+    this.generations.add(nextGeneration);
     return nextGeneration;
   }
 
@@ -279,7 +281,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private updateProgress(message: TaskMessage): void {
     this.progress = Math.min(1, Math.max(0, message.value || 0));
     // While krgrun is behind, a later update replaces this one.
-    if (this.unreadBytes === 0) this.sendToClient({ kind: 'progress', value: message.value ?? 0 });
+    if (!this.isClientBehind) this.sendToClient({ kind: 'progress', value: message.value ?? 0 });
   }
 
   // Applies backpressure: the task's output is paused while krgrun is not reading. A rootless agent can
@@ -287,7 +289,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   // received message is never queued as a whole.
   private sendToClient(message: TaskMessage): void {
     if (this.launch.send(message) !== false) return;
-    this.unreadBytes += (message.data?.length ?? 0) + QUEUED_MESSAGE_BYTES;
+    this.isClientBehind = true;
     this.current?.setOutputPaused(true);
   }
 
@@ -354,24 +356,24 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
 
   /** Ends the task as if by the given signal. */
   signal(signal: string): void {
-    this.current?.terminate(signal);
+    this.current?.terminate(detachedPrefix(signal, MAX_SIGNAL_CHARS)); // the command may stay queued
   }
 
   /** Resumes the output after krgrun has read all pending data. */
   onDrain(): void {
-    this.unreadBytes = 0;
+    this.isClientBehind = false;
     this.stateForwarder.onDrain();
     this.current?.setOutputPaused(false);
   }
 
-  // The final message can stay queued after the task's quota has been released, so only small fields are sent.
+  // The quota does not count the text of a queued message, so only small fields are sent.
   private end({ kind, value = 0, signal = '', text = '' }: TaskMessage): void {
     if (this.hasEnded) return;
     this.current?.output.release();
     const message = {
       kind,
       value,
-      signal: detachedPrefix(signal, MAX_FINAL_TEXT_CHARS),
+      signal: detachedPrefix(signal, MAX_SIGNAL_CHARS),
       text: detachedPrefix(text, MAX_FINAL_TEXT_CHARS),
     };
     this.launch.send(message);
@@ -385,7 +387,6 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     clearTimeout(this.timer);
     this.stateWait.finish(refuse('task-exited').error);
     for (const generation of this.generations) generation.close();
-    this.state.discard();
     this.emit('ended', status);
   }
 }

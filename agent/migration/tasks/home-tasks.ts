@@ -38,7 +38,7 @@ import { failure } from '../../../proto/errors';
 import { reportedGroupNames, UNKNOWN_USER_NAME } from '../../platform/linux/user-names';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 import type { TaskMemoryQuota } from './task-memory';
-import { ChunkReader, sendInChunks, type TaskMessage } from './task-messages';
+import { ChunkReader, ChunkWriter, type TaskMessage } from './task-messages';
 import { groupsOf, type ReadCredentials } from './task-credentials';
 
 const KEY_BYTES = 32;
@@ -93,8 +93,8 @@ export class HomeTasks {
 
   /** Serves the launch stream of a `krgrun --task`. `peer` is the process that opened the connection. */
   serve(stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>, peer: TaskCaller): void {
-    const send = (message: TaskMessage): boolean =>
-      sendInChunks((chunk) => !stream.writable || stream.write(chunk), message);
+    const writer = new ChunkWriter(stream);
+    const send = (message: TaskMessage): boolean => writer.send(message);
     const freeBytes = (): number => this.procMemory.freeBytesFor(peer.uid);
     let task: HomeTask | undefined;
     let state: Buffer | undefined;
@@ -112,24 +112,37 @@ export class HomeTasks {
       // a krgrun that saves checkpoints supplies its own signing key
       const persistsState = message.start.key.length > 0;
       const bundle = message.data ?? Buffer.alloc(0);
-      task = new HomeTask(this.hostContext, {
-        start: start.value,
-        bundle,
-        send,
+      task = new HomeTask(
+        this.hostContext,
+        {
+          start: start.value,
+          bundle,
+          send,
+          persistsState,
+          freeBytes,
+        },
         state,
-        persistsState,
-        freeBytes,
-      });
+      );
       state = undefined;
+      // The caller can keep the stream open, which must not keep the task's memory.
+      task.once('ended', () => {
+        task = state = undefined;
+        chunks.close();
+      });
       void this.launch(caller, task);
     }, freeBytes);
     const holder = {
       uid: peer.uid,
       get bufferedBytes() {
-        return chunks.bufferedBytes + (state?.length ?? 0) + (task?.bufferedBytes ?? 0);
+        return (
+          chunks.bufferedBytes +
+          (state?.length ?? 0) +
+          (task?.bufferedBytes ?? 0) +
+          writer.unsentBytes(task?.buffers)
+        );
       },
     };
-    this.procMemory.add(holder);
+    this.procMemory.addForCall(holder, stream);
     stream.on('data', (chunk: TaskChunk__Output) => chunks.push(chunk)).on('drain', () => task?.onDrain());
     for (const event of ['end', 'cancelled', 'error', 'close'] as const)
       stream.on(event, () => {
@@ -137,9 +150,6 @@ export class HomeTasks {
         state = undefined;
         task?.close(); // krgrun has disconnected
       });
-    // After 'end', the stream still holds whatever krgrun has not read.
-    for (const event of ['finish', 'cancelled', 'error', 'close'] as const)
-      stream.on(event, () => this.procMemory.remove(holder));
     stream.once('end', () => stream.end());
   }
 

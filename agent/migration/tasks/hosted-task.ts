@@ -24,6 +24,7 @@ const GRACE_MS = 2000; // time for a signaled task to exit voluntarily
 const EMPTY = Buffer.alloc(0);
 const MAX_FIRST_MESSAGE_BYTES = 1 << 20; // the first message identifies the user whose quota applies
 const UNKNOWN_UID = -1;
+const MAX_BUNDLE_BYTES = 64 << 20; // the main thread hashes a bundle in one step
 const MAX_STARTUP_ERROR_CHARS = 500;
 
 /** Who wants no more output: the home node, the connection to the home node, or the user's budget of time. */
@@ -84,7 +85,6 @@ export class HostedTask {
   private overdueSinceMs: number | undefined;
   private runner: TaskRunner | undefined;
   private throttle: Throttle | undefined;
-  private unsentBytes = 0; // queued for the home node since the connection fell behind
   private isClosed = false;
   private isPreparing = false;
   /** A refusal ends the run. Further replies would only queue up if the home node does not read them. */
@@ -125,7 +125,7 @@ export class HostedTask {
 
   get bufferedBytes(): number {
     const { bufferedBytes = 0, queuedWrites = 0 } = this.runner ?? {};
-    return this.chunks.bufferedBytes + this.unsentBytes + bufferedBytes + queuedWrites * QUEUED_MESSAGE_BYTES;
+    return this.chunks.bufferedBytes + bufferedBytes + queuedWrites * QUEUED_MESSAGE_BYTES;
   }
 
   /** The PID of the runner process. */
@@ -183,7 +183,9 @@ export class HostedTask {
   }
 
   private receiveBundle(code: Buffer): void {
-    if (this.start !== undefined && this.bundles.store(this.start, code)) this.load(this.start, code);
+    if (code.length > MAX_BUNDLE_BYTES)
+      this.sendRefusal(refuse('task-bundle-too-large', { limitMiB: MAX_BUNDLE_BYTES >> 20 }).error);
+    else if (this.start !== undefined && this.bundles.store(this.start, code)) this.load(this.start, code);
     else this.sendRefusal(refuse('task-bundle-mismatch').error);
   }
 
@@ -268,14 +270,11 @@ export class HostedTask {
   // stops reading both the output and the runner's messages.
   private send(message: TaskMessage): void {
     this.isRefused ||= message.kind === 'refused';
-    if (this.sendToHome(message) !== false) return;
-    this.unsentBytes += message.data?.length ?? 0;
-    this.setOutputPaused('line', true);
+    if (this.sendToHome(message) === false) this.setOutputPaused('line', true);
   }
 
   /** Called when all data queued for the home node has been sent. */
   onDrain(): void {
-    this.unsentBytes = 0;
     this.setOutputPaused('line', false);
   }
 
@@ -295,5 +294,6 @@ export class HostedTask {
     this.chunks.close();
     this.throttle?.discard();
     this.runner?.discard();
+    this.runner = undefined; // may hold most of a checkpoint
   }
 }

@@ -30,6 +30,7 @@ export interface GenerationListener {
   readonly receive: MessageHandler;
   /** Called when the node has failed or stopped responding. */
   readonly onLost: (message: string) => void;
+  readonly onClosed: () => void;
   /** Returns how many more bytes may be buffered for the generation. */
   readonly freeBytes: () => number;
 }
@@ -69,8 +70,12 @@ export class TaskGeneration {
     });
   }
 
-  get bufferedBytes(): number {
-    return this.output.bufferedBytes + this.link.bufferedBytes;
+  /** Returns the memory that the generation holds, without the buffers that the caller has `counted` already. */
+  bufferedBytes(counted: ReadonlySet<Buffer>): number {
+    const { precopiedState: state, output, link } = this;
+    return state === undefined || counted.has(state)
+      ? output.bufferedBytes + link.bufferedBytes(counted)
+      : state.length + this.bufferedBytes(new Set([...counted, state]));
   }
 
   /**
@@ -141,6 +146,7 @@ export class TaskGeneration {
   close(): void {
     this.isClosed = true;
     this.link.close();
+    this.listener.onClosed();
     this.settleAll(refuse('task-start-aborted').error);
   }
 

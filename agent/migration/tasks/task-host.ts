@@ -27,7 +27,7 @@ import { readStat, TICK_MS } from '../../platform/linux/proc/proc';
 import type { Usage } from '../../../scheduler/load/samples';
 import { taskSample } from './task-sample';
 import type { TaskMemoryQuota } from './task-memory';
-import { sendInChunks, type MessageHandler } from './task-messages';
+import { ChunkWriter, type MessageHandler } from './task-messages';
 import type { RunAsCommand } from './task-credentials';
 
 /** How often each home node receives the resource usage of its tasks. */
@@ -44,6 +44,8 @@ export interface HostEndpoint {
   receiveChunk(chunk: TaskChunk__Output): void;
   /** Call when all data queued for the home node has been sent. */
   onDrain(): void;
+  /** Returns the task's user, or -1 before the task is admitted. */
+  uid(): number;
   close(): void;
 }
 
@@ -96,8 +98,37 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
       receive: (message) => task.receive(message),
       receiveChunk: (chunk) => task.chunks.push(chunk),
       onDrain: () => task.onDrain(),
+      uid: () => task.uid,
       close: () => this.removeTask(task),
     };
+  }
+
+  /** Serves the stream for one run of another node's task. */
+  serve(stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>): void {
+    const writer = new ChunkWriter(stream);
+    const endpoint = this.accept((message) =>
+      // Usage reports have no backpressure, and the next report replaces a dropped report.
+      message.kind === 'figures' && stream.writableNeedDrain ? false : writer.send(message),
+    );
+    const unsent = {
+      get uid() {
+        return endpoint.uid();
+      },
+      get bufferedBytes() {
+        return writer.unsentBytes();
+      },
+    };
+    this.procMemory.addForCall(unsent, stream);
+    // The task keeps `start`, and the gate charges only the first message of a call for as long as the call lasts.
+    let chunkCount = 0;
+    stream
+      .on('data', (chunk: TaskChunk__Output) =>
+        endpoint.receiveChunk(chunkCount++ === 0 ? chunk : { ...chunk, start: null }),
+      )
+      .on('drain', () => endpoint.onDrain());
+    for (const event of ['end', 'cancelled', 'error', 'close'] as const)
+      stream.on(event, () => endpoint.close());
+    stream.once('end', () => stream.end());
   }
 
   private removeTask(task: HostedTask): void {
@@ -211,24 +242,5 @@ export const guardTaskHost = (owner?: Owner): ServerInterceptor =>
 
 /** Returns the gRPC handlers of the TaskHost service. */
 export function taskHostHandlers(host: TaskHost): TaskHostHandlers {
-  return { Host: (stream) => serveStream(host, stream) };
-}
-
-function serveStream(host: TaskHost, stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>): void {
-  const endpoint = host.accept((message) =>
-    // Usage reports have no backpressure, and the next report replaces a dropped report.
-    message.kind === 'figures' && stream.writableNeedDrain
-      ? false
-      : sendInChunks((chunk) => !stream.writable || stream.write(chunk), message),
-  );
-  // The task keeps `start`, and the gate charges only the first message of a call for as long as the call lasts.
-  let chunkCount = 0;
-  stream
-    .on('data', (chunk: TaskChunk__Output) =>
-      endpoint.receiveChunk(chunkCount++ === 0 ? chunk : { ...chunk, start: null }),
-    )
-    .on('drain', () => endpoint.onDrain());
-  for (const event of ['end', 'cancelled', 'error', 'close'] as const)
-    stream.on(event, () => endpoint.close());
-  stream.once('end', () => stream.end());
+  return { Host: (stream) => host.serve(stream) };
 }

@@ -8,8 +8,7 @@ import { createGatedClient } from '../../cluster/rpc/gate';
 import type { Peers } from '../../cluster/rpc/peers';
 import { describeCallError } from '../../cluster/rpc/peer-client';
 import type { TaskHost } from './task-host';
-import { QUEUED_MESSAGE_BYTES } from './task-memory';
-import { ChunkReader, sendInChunks, type MessageHandler } from './task-messages';
+import { ChunkReader, ChunkWriter, type MessageHandler } from './task-messages';
 
 /**
  * The connection for one run of a task. The run ends when the link closes, so the home node never needs to
@@ -18,8 +17,11 @@ import { ChunkReader, sendInChunks, type MessageHandler } from './task-messages'
 export interface TaskLink {
   /** Returns false if the caller should pause its output (backpressure). */
   send: MessageHandler;
-  /** The size of the partially received message, and of the commands that the node has not read. */
-  readonly bufferedBytes: number;
+  /**
+   * Returns the size of the partially received message, and of the commands that the node has not read, without the
+   * buffers that the caller has `counted` already.
+   */
+  bufferedBytes(counted: ReadonlySet<Buffer>): number;
   /** Closes the link, which ends the run. */
   close(): void;
 }
@@ -62,7 +64,7 @@ function openLocalLink(localHost: TaskHost, listener: LinkListener): TaskLink {
       }
     });
   const hosted = localHost.accept((message) => deliverAsync(() => listener.receive(message)));
-  return { send: (message) => deliverAsync(() => hosted.receive(message)), bufferedBytes: 0, close };
+  return { send: (message) => deliverAsync(() => hosted.receive(message)), bufferedBytes: () => 0, close };
 }
 
 function openRemoteLink(peers: Peers, node: number, listener: LinkListener): TaskLink {
@@ -79,6 +81,7 @@ function openRemoteLink(peers: Peers, node: number, listener: LinkListener): Tas
   const close = (): void => {
     isOpen = false;
     peers.off('removed', onRemoved);
+    chunks.close();
     stream.cancel();
   };
   peers.on('removed', onRemoved);
@@ -103,11 +106,10 @@ function openRemoteLink(peers: Peers, node: number, listener: LinkListener): Tas
     ),
   );
   stream.on('end', () => handleLoss(`${peers.name(node)} closed the connection to the task`));
+  const writer = new ChunkWriter(stream);
   return {
-    send: (message) => (isOpen ? sendInChunks((chunk) => stream.write(chunk), message) : true),
-    get bufferedBytes() {
-      return chunks.bufferedBytes + stream.writableLength * QUEUED_MESSAGE_BYTES;
-    },
+    send: (message) => !isOpen || writer.send(message),
+    bufferedBytes: (counted) => chunks.bufferedBytes + writer.unsentBytes(counted),
     close,
   };
 }

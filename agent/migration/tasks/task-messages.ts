@@ -6,7 +6,7 @@ import { constants } from 'node:os';
 import type { TaskChunk, TaskChunk__Output, TaskStart__Output } from '../../../proto';
 import { detachedBytes } from '../../../proto/detach';
 import { appendChunk } from './chunk-buffer';
-import { MEMORY_LIMIT_MESSAGE } from './task-memory';
+import { MEMORY_LIMIT_MESSAGE, QUEUED_MESSAGE_BYTES } from './task-memory';
 
 /** Messages from the home node to the node that runs the task, in their usual order. */
 export type HostCommand =
@@ -68,13 +68,47 @@ export type MessageHandler = (message: TaskMessage) => boolean | void;
 const CHUNK_BYTES = 1 << 20; // a quarter of gRPC's default message size limit
 const EMPTY = Buffer.alloc(0);
 
-/** Sends a message, split into several chunks if necessary. Returns the result of the last `send` call. */
-export function sendInChunks(send: (chunk: TaskChunk) => boolean, message: TaskMessage): boolean {
-  const data = message.data ?? EMPTY;
-  let offset = 0;
-  for (; data.length - offset > CHUNK_BYTES; offset += CHUNK_BYTES)
-    send({ data: data.subarray(offset, offset + CHUNK_BYTES), more: true });
-  return send({ ...message, data: data.subarray(offset) });
+/** The writing side of a gRPC stream. */
+export interface ChunkStream {
+  readonly writable: boolean;
+  write(chunk: TaskChunk, onSent?: () => void): boolean;
+}
+
+/** Splits messages into chunks, and measures the memory of the messages that the receiver has not read. */
+export class ChunkWriter {
+  /** The data of the unsent messages, with the number of those messages. Each chunk keeps the whole buffer. */
+  private readonly unsent = new Map<Buffer, number>();
+  private totalBytes = 0;
+
+  constructor(private readonly stream: ChunkStream) {}
+
+  /** Returns false if the sender should pause (backpressure). Drops the message if the stream has ended. */
+  send(message: TaskMessage): boolean {
+    const { stream } = this;
+    const data = message.data ?? EMPTY;
+    if (!stream.writable) return true;
+    this.count(data, 1);
+    let offset = 0;
+    for (; data.length - offset > CHUNK_BYTES; offset += CHUNK_BYTES)
+      stream.write({ data: data.subarray(offset, offset + CHUNK_BYTES), more: true });
+    return stream.write({ ...message, data: data.subarray(offset) }, () => this.count(data, -1));
+  }
+
+  /** Returns the size of the unsent messages, without the buffers that the caller has `counted` already. */
+  unsentBytes(counted: ReadonlySet<Buffer> = new Set()): number {
+    return [...counted].reduce(
+      (sum, data) => sum - (this.unsent.has(data) ? data.length : 0),
+      this.totalBytes,
+    );
+  }
+
+  private count(data: Buffer, change: 1 | -1): void {
+    const before = this.unsent.get(data) ?? 0;
+    const after = before + change;
+    if (after === 0) this.unsent.delete(data);
+    else this.unsent.set(data, after);
+    this.totalBytes += change * (QUEUED_MESSAGE_BYTES + (before === 0 || after === 0 ? data.length : 0));
+  }
 }
 
 /** Reassembles messages from chunks. */

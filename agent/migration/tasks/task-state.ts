@@ -29,14 +29,9 @@ export class TaskState {
     return this.delta === undefined ? this.bytes : Math.max(this.bytes, this.resultBytes) + this.delta.length;
   }
 
-  /** Whether `data` is the stored checkpoint, and so counts in `bufferedBytes`. */
-  holds(data: Buffer): boolean {
-    return data === this.latest;
-  }
-
-  /** Releases the memory of a task that has ended. */
-  discard(): void {
-    this.latest = this.delta = undefined;
+  /** The buffers that `bufferedBytes` includes. */
+  get buffers(): Buffer[] {
+    return [this.latest, this.delta].filter((data) => data !== undefined);
   }
 
   /**
@@ -117,8 +112,7 @@ export class StateWait {
  * krgrun is slow, only one checkpoint is in flight. Checkpoints are skipped until krgrun has caught up.
  */
 export class StateForwarder {
-  /** The checkpoint that krgrun has not read yet. */
-  private unread: Buffer | undefined;
+  private isBusy = false;
 
   constructor(
     private readonly isEnabled: boolean,
@@ -126,18 +120,13 @@ export class StateForwarder {
     private readonly state: TaskState,
   ) {}
 
-  /** The size of an unread checkpoint that a later checkpoint has replaced. */
-  get bufferedBytes(): number {
-    return this.unread === undefined || this.state.holds(this.unread) ? 0 : this.unread.length;
-  }
-
   forward(): void {
-    const data = this.isEnabled && this.unread === undefined ? this.state.materialize() : undefined;
-    if (data !== undefined && this.send({ kind: 'checkpoint', data }) === false) this.unread = data;
+    const data = this.isEnabled && !this.isBusy ? this.state.materialize() : undefined;
+    if (data !== undefined) this.isBusy = this.send({ kind: 'checkpoint', data }) === false;
   }
 
   /** Called when all data queued for krgrun has been sent. */
   onDrain(): void {
-    this.unread = undefined;
+    this.isBusy = false;
   }
 }

@@ -3,8 +3,27 @@
 import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { HomeTask } from '../../../../../agent/migration/tasks/home-task';
-import type { MessageHandler, TaskMessage } from '../../../../../agent/migration/tasks/task-messages';
+import {
+  ChunkWriter,
+  type MessageHandler,
+  type TaskMessage,
+} from '../../../../../agent/migration/tasks/task-messages';
+import type * as Links from '../../../../../agent/migration/tasks/task-link';
 import { computeDelta } from '../../../../../task/delta';
+
+// Node 2 gets ready, and then never confirms a pre-copy.
+jest.mock('../../../../../agent/migration/tasks/task-link', () => {
+  const { openTaskLink } = jest.requireActual<typeof Links>('../../../../../agent/migration/tasks/task-link');
+  const open: typeof openTaskLink = (peers, localHost, node, listener) =>
+    node === 1
+      ? openTaskLink(peers, localHost, node, listener)
+      : {
+          send: ({ kind }) => void (kind === 'prepare' && listener.receive({ kind: 'ready' })),
+          bufferedBytes: () => 0,
+          close: () => undefined,
+        };
+  return { openTaskLink: open };
+});
 
 const MIB = 1 << 20;
 
@@ -12,10 +31,12 @@ interface StartedTask {
   readonly task: HomeTask;
   /** The messages that the task's node has received. */
   readonly commands: TaskMessage[];
-  /** The messages for a krgrun that never reads. */
+  /** The messages for a krgrun that reads only on request. */
   readonly sent: TaskMessage[];
   /** Sends messages from the task's node, and waits until the home node has handled them. */
   readonly report: (...messages: TaskMessage[]) => Promise<void>;
+  /** Lets krgrun read the queued messages. */
+  readonly readAll: () => void;
 }
 
 async function startTask(quotaBytes = Infinity): Promise<StartedTask> {
@@ -30,21 +51,29 @@ async function startTask(quotaBytes = Infinity): Promise<StartedTask> {
   const localHost = {
     accept: (send: MessageHandler) => ((sendFromTask = send), { receive, close: () => undefined }),
   };
+  const unread: (() => void)[] = [];
+  const writer = new ChunkWriter({
+    writable: true,
+    write: (_, onSent = () => undefined) => unread.push(onSent) < 0,
+  });
+  const readAll = (): void => {
+    for (const onSent of unread.splice(0)) onSent();
+    task.onDrain();
+  };
   const peers = { self: { id: 1 }, members: [], name: () => 'n1' };
   const task: HomeTask = new HomeTask({ peers, localHost } as never, {
     start: { checkpointMs: 0 } as never,
     bundle: Buffer.alloc(0),
-    send: (message) => sent.push(message) < 0,
-    state: undefined,
+    send: (message) => (sent.push(message), writer.send(message)),
     persistsState: true,
-    freeBytes: () => quotaBytes - task.bufferedBytes,
+    freeBytes: () => quotaBytes - task.bufferedBytes - writer.unsentBytes(task.buffers),
   });
   expect(await task.start(1)).toBeUndefined();
   const report = async (...messages: TaskMessage[]): Promise<void> => {
     for (const message of messages) sendFromTask(message);
     await nextTurn();
   };
-  return { task, commands, sent, report };
+  return { task, commands, sent, report, readAll };
 }
 
 test('pauses a task that writes to stderr while krgrun is slow, and does not queue progress reports', async () => {
@@ -64,35 +93,40 @@ test('pauses a task that writes to stderr while krgrun is slow, and does not que
 });
 
 test('ends a task whose node ignores the pause, once the unread output exceeds the memory quota', async () => {
-  const { task, sent, report } = await startTask(10 * MIB);
+  const { sent, report, readAll } = await startTask(10 * MIB);
   const flood = (count: number): Promise<void> =>
-    report(...Array<TaskMessage>(count).fill({ kind: 'log', data: Buffer.alloc(MIB) }));
+    report(...Array.from({ length: count }, () => ({ kind: 'log', data: Buffer.alloc(MIB) }) as const));
   await flood(8);
-  task.onDrain(); // krgrun has read everything
+  readAll();
   await flood(100);
   expect(sent.map(({ kind }) => kind)).toEqual([...new Array<string>(18).fill('log'), 'failed']);
 });
 
-test('counts a checkpoint once until krgrun has read it, even after a later checkpoint or the end', async () => {
-  const { task, report } = await startTask();
-  await report({ kind: 'checkpoint', data: Buffer.alloc(MIB) });
-  expect(task.bufferedBytes).toBe(MIB);
-  await report({ kind: 'checkpoint', data: Buffer.alloc(1) });
-  expect(task.bufferedBytes).toBe(MIB + 1);
+test('counts a pre-copied state once, also after a later checkpoint has replaced it', async () => {
+  const { task, commands, report } = await startTask();
+  const awaitCommand = async (kind: TaskMessage['kind']): Promise<void> => {
+    while (commands.at(-1)?.kind !== kind) await nextTurn();
+  };
+  const checkpoint = (bytes: number): TaskMessage => ({ kind: 'checkpoint', data: Buffer.alloc(bytes) });
+  await report(checkpoint(8 * MIB));
+  const migration = task.migrate(2);
+  await awaitCommand('soon');
+  await report(checkpoint(8 * MIB));
+  await nextTurn();
+  expect(task.bufferedBytes >> 20).toBe(8);
+  await report(checkpoint(MIB));
+  expect(task.bufferedBytes >> 20).toBe(9);
   task.close();
-  expect(task.bufferedBytes).toBe(MIB);
-  task.onDrain();
-  expect(task.bufferedBytes).toBe(0);
+  await migration;
 });
 
 test('ends a task whose delta would grow the state beyond the memory quota', async () => {
-  const { task, sent, report } = await startTask(1.5 * MIB);
+  const { sent, report, readAll } = await startTask(1.5 * MIB);
   const state = Buffer.alloc(MIB);
   await report({ kind: 'checkpoint', data: state });
-  task.onDrain();
+  readAll();
   await report({ kind: 'checkpoint', data: computeDelta(state, Buffer.alloc(2 * MIB)) ?? state });
   expect(sent.map(({ kind }) => kind)).toEqual(['checkpoint', 'failed']);
-  expect(task.bufferedBytes).toBe(0);
 });
 
 test("queues only the status and a short error of a node's final message", async () => {

@@ -25,19 +25,22 @@ async function startTask(replies: Record<number, Replies>, state?: Buffer): Prom
         for (const reply of replies[node]?.(command) ?? usualReplies(command))
           setImmediate(() => isOpen && receive(reply));
       },
-      bufferedBytes: 0,
+      bufferedBytes: () => 0,
       close: () => void (isOpen = false),
     };
   });
   const peers = { self: { id: 1 }, members: [], name: String };
-  const task = new HomeTask({ peers } as never, {
-    start: { checkpointMs: 0 } as never,
-    bundle: Buffer.alloc(0),
-    send: () => true,
+  const task = new HomeTask(
+    { peers } as never,
+    {
+      start: { checkpointMs: 0 } as never,
+      bundle: Buffer.alloc(0),
+      send: () => true,
+      persistsState: false,
+      freeBytes: () => 1e9,
+    },
     state,
-    persistsState: false,
-    freeBytes: () => 1e9,
-  });
+  );
   expect(await task.start(1)).toBeUndefined();
   return task;
 }
