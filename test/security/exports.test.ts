@@ -10,7 +10,7 @@ import { addExports } from '../../agent/migration/sandbox/export-command';
 import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
 import { FileServers } from '../../agent/migration/sandbox/file-servers';
 import { ROLLBACK_TIMEOUT_MS } from '../../agent/migration/sandbox/undo-logs';
-import { attempt, readStat } from '../../agent/platform/linux/proc/proc';
+import { attempt, readStat, readStatus } from '../../agent/platform/linux/proc/proc';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
 import { decodeControl, encodeControl } from '../../agent/platform/wire/control';
 import { FRAME } from '../../agent/platform/wire/frames';
@@ -27,6 +27,7 @@ const { EACCES, EBUSY, EINVAL, ENOLCK, EPERM, EROFS, EXDEV } = constants.errno;
 const AT_FDCWD = -100;
 const LOOKUP_WANTS_OPEN = 1; // native/homefs/protocol.h
 const ENTRY_BYTES = 128; // struct fuse_entry_out
+const nativeDirectory = resolve(__dirname, '../../native/build');
 let scratch: ReturnType<typeof scratchDirectory>;
 let server: StartedHome;
 let fuse: RawFuse;
@@ -456,11 +457,20 @@ test('kills a server that does not confirm its fence', async () => {
   const { link } = server.home;
   const pids = server.home.pids().map(Number);
   const [supervisor] = identifyProcesses(pids.filter((pid) => readStat(pid)?.pgrp === pid));
-  const servers = new FileServers({ config: { paths: { state: scratch.path } } } as never, () => []);
-  for (const pid of pids) process.kill(pid, 'SIGSTOP');
+  const servers = new FileServers(
+    { config: { paths: { state: scratch.path } }, nativeDirectory } as never,
+    () => [],
+  );
+  // The node can block only the user's processes. Root's helpers exit with the server.
+  for (const pid of pids) if (readStatus(pid)?.uid === UID) process.kill(pid, 'SIGSTOP');
   try {
     jest.useFakeTimers();
-    const fencing = servers['fenceServer']('key', { link, supervisor, exportedPaths: [] } as never);
+    const fencing = servers['fenceServer']('key', {
+      link,
+      supervisor,
+      user: `${UID}:${UID}:`,
+      exportedPaths: [],
+    } as never);
     jest.advanceTimersByTime(ROLLBACK_TIMEOUT_MS);
     jest.useRealTimers();
     await expect(fencing).rejects.toThrow('no reply');
@@ -472,6 +482,26 @@ test('kills a server that does not confirm its fence', async () => {
     for (const pid of server.home.pids()) process.kill(Number(pid), 'SIGCONT');
   }
 });
+
+test("kills no other user's process group that has taken the ID of a server's group", async () => {
+  const groups = [0, UID].map((uid) => spawn('sleep', ['60'], { uid, detached: true, cwd: '/' }));
+  const servers = new FileServers(
+    { config: { paths: { state: scratch.path } }, nativeDirectory } as never,
+    () => [],
+  );
+  const link = { expect: () => Promise.reject(new Error('no reply')), send: () => undefined };
+  const exits = groups.map((group) => once(group, 'exit'));
+  try {
+    for (const supervisor of identifyProcesses(groups.map(({ pid = 0 }) => pid))) {
+      const record = { link, supervisor, user: `${UID}:${UID}:`, exportedPaths: [] };
+      await expect(servers['fenceServer']('key', record as never)).rejects.toThrow('no reply');
+    }
+    await exits[1]; // the user's own group, whose timer is the later one
+  } finally {
+    for (const group of groups) group.kill();
+  }
+  expect((await Promise.all(exits)).map(([, signal]) => signal as string)).toEqual(['SIGTERM', 'SIGKILL']);
+}, 30_000);
 
 test('creates no setuid or setgid program', async () => {
   expect(await create('anna/job', 'created', 0o6755)).toBe(0);

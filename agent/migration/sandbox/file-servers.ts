@@ -7,7 +7,7 @@
 // A server stops some time after the last process has left its sandbox. Children that outlive the migrated
 // process count too.
 import { createHash, randomBytes } from 'node:crypto';
-import { hostname } from 'node:os';
+import { constants, hostname } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ok, type HomeFiles, type Result } from '../../../proto';
@@ -26,11 +26,12 @@ import {
 import { globalAddresses, interfaceWith } from '../../platform/linux/local-addresses';
 import { attempt, readMounts } from '../../platform/linux/proc/proc';
 import {
+  hasGroup,
   identifyProcesses,
   isDying,
-  killGroup,
   type StartedProcess,
 } from '../../platform/linux/proc/process-ref';
+import { sendSignals } from '../../platform/native/procctl';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { homeDirectory, userNames } from '../../platform/linux/user-names';
 import { userNameOf } from '../../platform/linux/visiting-users';
@@ -73,6 +74,7 @@ const SHARE_GRACE_MS = 5000;
 // Limits a barrier that precedes a call to the remote node, so that the call still reports a dead node promptly.
 const BRIEF_BARRIER_MS = 1000;
 const EXIT_GRACE_MS = 3000; // above SHUTDOWN_TIMEOUT_S of native/homefs/home/server.c
+const KILL_TIMEOUT_MS = 30_000;
 const STARTUP_GRACE_MS = 1000; // time for a new sandbox's first process to start
 
 interface FileServerRecord {
@@ -652,7 +654,7 @@ export class FileServers {
     server.fencing = server.link.expect([FRAME.fence], ROLLBACK_TIMEOUT_MS);
     server.fencing.catch(() => {
       server.fencing = undefined;
-      if (!this.isClosing) enforceExit(server);
+      if (!this.isClosing) enforceExit(this.home, server);
     });
     server.link.send(FRAME.fence);
     const record = this.recordStore.get(server.number);
@@ -734,7 +736,7 @@ export class FileServers {
     const handleExit = (): void => {
       running.barrier.close();
       if (this.isClosing) return;
-      enforceExit(running);
+      enforceExit(this.home, running);
       if (running.network !== undefined) stopEndpoint(running.network, running.isAbandoned);
     };
     // The server may have exited while its network proxy was starting.
@@ -776,7 +778,7 @@ export class FileServers {
       this.isForMember(server)
     )
       return;
-    stopServer(server);
+    stopServer(this.home, server);
     if (this.servers.get(name) === starting) this.servers.delete(name);
   }
 
@@ -785,7 +787,7 @@ export class FileServers {
   private revoke(name: string, server: RunningServer): void {
     if (this.isNeeded(server)) return void this.fenceServer(name, server);
     abandon(server);
-    stopServer(server);
+    stopServer(this.home, server);
     this.servers.delete(name);
   }
 
@@ -922,16 +924,32 @@ async function sendSavepoint(
   return acknowledged === savepoint ? savepoint : undefined;
 }
 
-function stopServer(server: RunningServer): void {
+function stopServer(home: HomeContext, server: RunningServer): void {
   stopEndpoint(server.link);
-  enforceExit(server);
+  enforceExit(home, server);
 }
 
 // An untrusted node can keep a restricted server from obeying the agent, by blocking or resetting the worker.
 // The server's seccomp filter lets no process leave the supervisor's process group.
-function enforceExit({ exportedPaths, supervisor }: FileServerRecord): void {
+//
+// The signal has the user's credentials, because the user can pass the group's ID to another user's process.
+function enforceExit(
+  { nativeDirectory }: HomeContext,
+  { exportedPaths, supervisor, user }: FileServerRecord,
+): void {
   if (exportedPaths === undefined || supervisor === undefined) return;
-  void pause(EXIT_GRACE_MS, undefined, { ref: false }).then(() => killGroup(supervisor));
+  const [uid = 0, gid = 0] = user.split(':').map(Number);
+  const request = {
+    uid,
+    gid,
+    kind: 'TARGET_GROUP',
+    ids: [supervisor.outerPid],
+    signal: constants.signals.SIGKILL,
+    sender: 0,
+  } as const;
+  void pause(EXIT_GRACE_MS, undefined, { ref: false })
+    .then(() => (hasGroup(supervisor) ? sendSignals(nativeDirectory, request, KILL_TIMEOUT_MS) : undefined))
+    .catch(() => undefined); // only the user can make the helper fail
 }
 
 // Stops the network proxy at once, because open connections would keep the ports bound.

@@ -95,10 +95,10 @@ export function killProcess(target: StartedProcess): void {
   if (hasPid(target)) attempt(() => process.kill(target.outerPid, 'SIGKILL'));
 }
 
-/** Kills the process group that `leader` has created, unless another process has taken the leader's PID. */
-export function killGroup(leader: StartedProcess): void {
+/** Whether a process group has the ID of `leader`, and no other process has taken the leader's PID. */
+export function hasGroup(leader: StartedProcess): boolean {
   const startTicks = readStat(leader.outerPid)?.startTicks ?? leader.startTicks; // a group can outlive its leader
-  if (startTicks === leader.startTicks) attempt(() => process.kill(-leader.outerPid, 'SIGKILL'));
+  return startTicks === leader.startTicks && attempt(() => process.kill(-leader.outerPid, 0)) === true;
 }
 
 /** Returns the suffix of a helper's argument that makes the helper verify the process. */
