@@ -3,8 +3,8 @@
  * process has migrated away, so that the deputy (a relay) keeps the PID, the parent and the descriptors of
  * the original process.
  *
- * Either the execve succeeds, or the process is rolled back and stays frozen. In both
- * cases, the original program executes no instruction of its own.
+ * Either the execve succeeds, or the process is rolled back and stays frozen. After a timeout, the process
+ * stays in the injected code instead. In all cases, the original program executes no instruction of its own.
  *
  *   krg-inject --pid PID --procs CGROUP_PROCS [--stay CGROUP_PROCS] [--holder CGROUP_PROCS]
  *              [--start TICKS] [--owner UID:GID]

@@ -253,17 +253,31 @@ bool run_until_ppoll(const struct tracee *tracee, long long deadline_ms, bool *s
     return fail("process %d did not finish starting: timed out", pid);
 }
 
-bool is_pid_pinned(const struct tracee *tracee) {
+/* Returns the number of threads of a process, or 0 if the process does not exist. */
+static int count_threads(pid_t pid) {
     enum { FIELDS_BEFORE_THREADS = 17 }; /* from the state on; see proc_pid_stat(5) */
     char text[1024];
-    unsigned long unused;
-    const char *field = read_stat(tracee->pid, text, sizeof text);
+    const char *field = read_stat(pid, text, sizeof text);
     for (int i = 0; i < FIELDS_BEFORE_THREADS && field != NULL; i++) field = strchr(field + 1, ' ');
-    /* The count comes first. If the known threads are still stopped afterwards, there has been no other. */
-    bool is_pinned = field != NULL && atoi(field) == tracee->count;
-    for (int i = 0; i < tracee->count && is_pinned; i++)
-        is_pinned = trace(PTRACE_GETEVENTMSG, tracee->threads[i].tid, 0, &unused) == 0;
-    return is_pinned;
+    return field == NULL ? 0 : atoi(field);
+}
+
+static bool are_threads_stopped(const struct tracee *tracee) {
+    unsigned long unused;
+    for (int i = 0; i < tracee->count; i++) {
+        const pid_t tid = tracee->threads[i].tid;
+        /* The injected code can end a thread, and give the ID to a traced process. */
+        if (trace(PTRACE_GETEVENTMSG, tid, 0, &unused) != 0 || syscall(SYS_tgkill, tracee->pid, tid, 0) != 0)
+            return false;
+    }
+    return true;
+}
+
+bool is_pid_pinned(const struct tracee *tracee) {
+    /* If the known threads are stopped both before and after the count, the count proves that there is no
+     * other. */
+    return are_threads_stopped(tracee) && count_threads(tracee->pid) == tracee->count &&
+           are_threads_stopped(tracee);
 }
 
 bool restore_threads(const struct tracee *tracee) {

@@ -41,7 +41,6 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <termios.h>
 #include <time.h>
@@ -307,13 +306,19 @@ static bool is_restored(pid_t pid) {
 
 /*
  * Whether `pid` is an unreaped child of this process. Only such a process keeps its PID until this process
- * has seen its exit, so root may signal no other process by number. A thread can pass for a child with
- * PTRACE_TRACEME, and gives up its ID in execve(2).
+ * has seen its exit, so root may signal no other process by number. waitid(2) would prove nothing,
+ * because any descendant can make itself a tracee of this process. The pidfd excludes a thread's ID.
  */
 static bool is_own_child(pid_t pid) {
-    siginfo_t state;
-    return waitid(P_PID, (id_t)pid, &state, WEXITED | WNOHANG | WNOWAIT) == 0 &&
-           syscall(SYS_tgkill, pid, pid, 0) == 0;
+    char text[1024];
+    pid_t parent = 0;
+    const int pidfd = pidfd_open(pid);
+    if (pidfd < 0) return false;
+    const char *fields = read_stat(pid, text, sizeof text);
+    const bool is_child = fields != NULL && sscanf(fields, "%*c %d", &parent) == 1 && parent == getpid() &&
+                          signal_pidfd(pidfd, 0, false);
+    close(pidfd);
+    return is_child;
 }
 
 /* Resets the socket if its process belongs to the restore and has only its user's privileges. */

@@ -622,6 +622,7 @@ test.each([
   ['accepts a child of krg-restart as the restored process', 'create(CLONE_PARENT, 0)', 7],
   ["makes root act on no process that a user's CRIU has not created", 'pass', 1],
   ["makes root act on no process that a user's CRIU can reap", 'create(0, signal.SIGCHLD)', 1],
+  ['makes root act on no process that is only a tracee of krg-restart', 'create_tracee()', 1],
 ])(
   '%s',
   async (_title, creation, code) => {
@@ -631,22 +632,26 @@ test.each([
     // The script reports the post-restore stage and success to root's krg-restart, without restoring anything.
     const script = String.raw`#!/usr/bin/python3
 import ctypes, os, signal
-CLONE3, CLONE_PARENT, fd, pid = 435, 0x8000, int(os.environ['KRG_CRIU_SOCKET']), ctypes.c_int(${pid})
+CLONE3, CLONE_PTRACE, CLONE_PARENT, fd, pid = 435, 0x2000, 0x8000, int(os.environ['KRG_CRIU_SOCKET']), ctypes.c_int(${pid})
 def create(flags, exit_signal):
     arguments = (ctypes.c_uint64 * 10)(flags, 0, 0, 0, exit_signal, 0, 0, 0, ctypes.addressof(pid), 1)
-    child = ctypes.CDLL(None).syscall(CLONE3, arguments, 80)
+    child = ctypes.CDLL('libc.so.6').syscall(CLONE3, arguments, 80)  # bypasses krg's preloaded library
     if child == 0: os._exit(7)
     assert child == pid.value
+def create_tracee():
+    signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    assert ctypes.CDLL(None).ptrace(0, 0, 0, 0) == 0  # PTRACE_TRACEME
+    create(CLONE_PTRACE, signal.SIGCHLD)
 os.read(fd, 65536)
 ${creation}
 os.write(fd, b'\x08\x06\x10\x01\x2a\x0e\x0a\x0cpost-restore')
 open('${NOTES}', 'w').write('reported')
-os.read(fd, 65536)
+if os.read(fd, 65536): open('${NOTES}', 'w').write('accepted')
 os.write(fd, b'\x08\x02\x10\x01')`;
     controlCriu('n1', 'restore', '');
     writeFileSync(pathOn('n1', '/tmp/evil-criu'), script);
     const result = await lab.exec('n1', ['timeout', '-s', 'KILL', '20', 'restart', String(pid)]);
-    expect([notesOn('n1'), result.code]).toEqual(['reported', code]);
+    expect([notesOn('n1'), result.code]).toEqual([code === 1 ? 'reported' : 'accepted', code]);
   },
   60_000,
 );

@@ -106,7 +106,7 @@ export function injectArguments(
  * process whose pages are still needed for post-copy leaves behind a memory holder, a process that keeps the
  * original's memory alive. The holder is added to the tree's record.
  *
- * @returns undefined on success, or the last failure. Processes that failed stay frozen and never run the
+ * @returns undefined on success, or the last failure. Processes that failed never run the
  *   original program again. A process that has executed another program is killed, and is no failure.
  */
 export async function injectDeputies(
