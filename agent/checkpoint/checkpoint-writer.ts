@@ -492,7 +492,7 @@ export class CheckpointWriter {
     await snapshotFiles?.(
       manifest,
       processes.map(({ outerPid }) => outerPid),
-      listWrittenInodes(tree.directory, facts.files),
+      await listWrittenInodes(agent, tree.directory, facts),
     );
     return ok({ manifest, guestManifest });
   }

@@ -147,7 +147,10 @@ export class JobFileSnapshotter {
     const allowed = isValid ? withInodes(written, inodes) : [];
     this.pendingSnapshot = this.backUp(user, allowed)
       .then(async () => {
-        this.written = await this.measure(user, allowed);
+        this.written = await this.measure(
+          user,
+          allowed.map(({ path }) => path),
+        );
         if (user !== 'root' && paths.length > 0)
           this.snapshot = await this.copy(user, paths, allowed, mayWrite);
       })
@@ -206,12 +209,12 @@ export class JobFileSnapshotter {
       this.backedUp = held.map(({ path }) => path);
   }
 
-  private async measure(user: FileUser | 'root', held: readonly HeldFile[]): Promise<WrittenFile[]> {
+  private async measure(user: FileUser | 'root', paths: readonly string[]): Promise<WrittenFile[]> {
     const found: (FoundFile | undefined)[] = [];
-    for (const { batch } of splitIntoBatches(held.map(({ path }) => path)))
+    for (const { batch } of splitIntoBatches(paths))
       found.push(...(await this.agent.files.find(user, '', batch)));
     return found.flatMap((file, index) =>
-      file !== undefined && file.path === held[index]?.path && file.inode === held[index].inode
+      file !== undefined && file.path === paths[index]
         ? { path: file.path, inode: file.inode, sizeBytes: file.sizeBytes }
         : [],
     );

@@ -15,7 +15,7 @@
 static const struct syscall_rule FILE_RULES[] = {
     ALLOW(openat), ALLOW(openat2), ALLOW(newfstatat), ALLOW(sendfile), ALLOW(ftruncate), ALLOW(umask),
     ALLOW(fdatasync), ALLOW_IF(fcntl, 1, F_OFD_SETLK), ALLOW_IF(fcntl, 1, F_OFD_GETLK),
-    ALLOW(fgetxattr), ALLOW(fsetxattr), ALLOW(fremovexattr), ALLOW(fchown), ALLOW(fchmod),
+    ALLOW(fgetxattr), ALLOW(fsetxattr), ALLOW(fremovexattr), ALLOW(fchown), ALLOW(fchmod), ALLOW(fstatfs),
 };
 
 static const struct syscall_rule SOCKET_RULES[] = {

@@ -11,12 +11,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/magic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -92,9 +94,12 @@ static bool copy_contents(int from, int to) {
  * -1 with errno on failure, which is ESTALE for another inode.
  */
 static int open_held_file(const char *path, uint64_t inode, struct stat *file_stat) {
+    struct statfs system;
     int file = open_expected_file(path, O_RDONLY, 0, file_stat);
     /* The agent rounds a number above 2^53. */
     if (file < 0 || (double)file_stat->st_ino == (double)inode) return file;
+    /* A remote node may have its own mount of a FUSE file system such as sshfs, with other numbers. */
+    if (fstatfs(file, &system) == 0 && system.f_type == FUSE_SUPER_MAGIC) return file;
     close(file);
     errno = ESTALE;
     return -1;
@@ -110,7 +115,7 @@ void back_up_files(const FileBackup *request) {
         const HeldFile *held = request->files[i];
         struct stat file_stat;
         int file = open_held_file(held->path, held->inode, &file_stat);
-        if (file < 0 && errno == ENOENT) missing_path = held->path;
+        if (file < 0 && (errno == ENOENT || errno == ESTALE)) missing_path = held->path;
         const struct file_access access =
             file < 0 ? (struct file_access){0} : access_of(file, file_stat.st_gid);
         if (write(access_list, &access, sizeof access) != sizeof access)

@@ -115,7 +115,7 @@ test('copies no other file that has taken the path of a held file', () => {
   const files = [{ ...held(renamed), path: modified, sizeBytes: statSync(modified).size }];
   const request = { batch: { ...batch, directory }, files };
   expect(errorsOf('snapshot', commandInput('snapshot', request))).toContain('Stale file handle');
-  expect(errorsOf('backup', commandInput('backup', request))).toBe('');
+  expect(errorsOf('backup', commandInput('backup', request))).toContain('disappeared');
   expect(readFileSync(join(directory, 'open-0'), 'utf8')).toBe('');
 });
 

@@ -8,7 +8,9 @@ import { idsOf, type FileUser } from '../../platform/linux/proc/credentials';
 import { MAX_DESCRIPTORS } from '../../platform/native/user-files';
 import type { HeldFile } from '../../platform/wire/control';
 import type { AgentContext } from '../../context';
-import { escapeNewlines, type TreeFile } from '../preflight/tree-files';
+import { followHeldFiles } from '../preflight/replaced-files';
+import type { TreeFacts } from '../preflight/tree-facts';
+import { escapeNewlines } from '../preflight/tree-files';
 
 const BATCH_SIZE = 64; // must match native/user-files/file-backups.c
 const BACKUP_NAME = /^open-\d+(\.access)?$/; // likewise
@@ -41,11 +43,22 @@ export async function backUpOpenFiles(
  *
  * @returns 0, which matches no file, for a path that has changed between the inspection and the dump
  */
-export function listWrittenInodes(images: string, files: readonly TreeFile[]): number[] {
-  const inodes = new Map(
-    files.map(({ path, inode, descriptors }) => [path, descriptors?.[0]?.inode ?? inode]),
+export async function listWrittenInodes(
+  { files }: Pick<AgentContext, 'files'>,
+  images: string,
+  { user, files: treeFiles }: Pick<TreeFacts, 'files' | 'user'>,
+): Promise<number[]> {
+  const byPath = new Map(treeFiles.map((file) => [file.path, file]));
+  const held = listWritablePaths(images).map((path) => byPath.get(path) ?? byPath.get(escapeNewlines(path)));
+  // On overlayfs, /proc/PID/maps may show another number than stat(2).
+  const mapped = held.flatMap((file) =>
+    file !== undefined && file.descriptors?.[0] === undefined ? file : [],
   );
-  return listWritablePaths(images).map((path) => inodes.get(path) ?? inodes.get(escapeNewlines(path)) ?? 0);
+  const found = mapped.length === 0 ? [] : await followHeldFiles(files, user, mapped);
+  const mappedInodes = new Map(mapped.map((file, index) => [file, found[index]?.inode]));
+  return held.map(
+    (file) => (file && (file.descriptors?.[0]?.inode ?? mappedInodes.get(file) ?? file.inode)) ?? 0,
+  );
 }
 
 /** Pairs the results of `listWritablePaths` and `listWrittenInodes`. */

@@ -71,6 +71,7 @@ import {
   isKrgrun,
   readStat,
   readStatus,
+  readMounts,
   readUptimeMs,
   rootOf,
   TICK_MS,
@@ -289,13 +290,14 @@ export class TreeInspector {
   private async servedFiles(root: NodeProcess, facts: TreeFacts): Promise<TreeDescription['servedFiles']> {
     const hasUntrustedNodes = this.agent.peers.nodes.some(({ isUntrusted }) => isUntrusted === true);
     if (!hasUntrustedNodes || !hasHomeFiles(this.agent, root)) return [];
-    // Only the listing of a working directory has no inode number.
-    const directories = facts.files.filter(({ inode }) => inode === undefined);
-    const found = await followHeldFiles(this.agent.files, facts.user, directories);
-    const inodes = new Map(directories.map(({ path }, index) => [path, found[index]?.inode]));
-    return facts.files.flatMap(({ path, use, inode = inodes.get(path) }) =>
-      inode === undefined ? [] : { path, use, inode },
-    );
+    const found = await followHeldFiles(this.agent.files, facts.user, facts.files);
+    const mounts = readMounts(namespaceReferenceOf(this.agent, root));
+    // homefs shows the home node's inode numbers. Any other FUSE mount may invent its own.
+    const hasOwnNumbers = (mountId = -1): boolean => /^fuse(?!\.krg$)/.test(mounts.get(mountId)?.type ?? '');
+    return facts.files.flatMap(({ path, use, inode: listed }, index) => {
+      const { inode = listed, mountId } = found[index] ?? {};
+      return inode === undefined ? [] : { path, use, inode: hasOwnNumbers(mountId) ? 0 : inode };
+    });
   }
 
   // Lists the resident ranges of mapped files, for the target to prefetch. Errors are ignored, because a
