@@ -214,6 +214,8 @@ void home_tty_send(struct home_tty *tty, struct relay *relay) {
     if (tty->channel == NULL || !tty->update_due || !may_send(&relay->streams)) return;
     struct tty_update update = {.channel = tty->channel->id, .foreground = tty->foreground || tty->orphaned};
     if (tty->channel->io.fd < 0) return;
+    /* Such a terminal never gets a foreground, so SIGTTIN and SIGTTOU would stop the guest for good. */
+    if (!tty->was_controlling) update.foreground = true;
     ioctl(tty->channel->io.fd, TIOCGWINSZ, &update.size);
     update.has_termios =
         tty->pending_settings.count == 0 && get_termios(tty->channel->io.fd, &update.termios);

@@ -226,6 +226,13 @@ export const MIGRATION_REFUSALS = {
     summary: 'A tree with its own pseudoterminal cannot migrate to or after an untrusted node.',
     remedy: 'Retry after the program closes the pseudoterminal.',
   },
+  'tainted-foreign-terminal': {
+    kind: 'cannot-move',
+    message: () =>
+      'the standard input is a terminal of another session, which a process on an untrusted node may not read',
+    summary: 'A tree without a controlling terminal takes no terminal input to an untrusted node.',
+    remedy: 'Start the program with `</dev/null`, or without `setsid` and `su -c`.',
+  },
   'tainted-needs-landlock': {
     kind: 'cannot-move',
     message: ({ kernel, needed }: { kernel: string; needed: string }) =>

@@ -376,10 +376,9 @@ describe('if another user exchanges the working directory with a private directo
   test('a checkpoint copies only the file that the tree holds', async () => {
     const shell = await startShell('krgrun --node n3', '/srv/team/job');
     await shell.run('exec 7>>out');
-    const copies = async (): Promise<string> => {
-      await onHome(`checkpoint ${shell.pid}`);
-      return onHome(`find /var/lib/krg/checkpoints/${shell.pid} -name 'open-*[0-9]' -exec cat {} +`);
-    };
+    const copies = (): Promise<string> =>
+      onHome(`checkpoint ${shell.pid} 2>&1 >/dev/null
+        find /var/lib/krg/checkpoints/${shell.pid} -name 'open-*[0-9]' -exec cat {} +`);
     expect(await copies()).toBe('RESULT');
     const [result] = await whilePaused(lab, 'n3', 'checkpoint-dumped', async () => {
       const copying = copies();
@@ -387,7 +386,7 @@ describe('if another user exchanges the working directory with a private directo
       await exchange();
       return [copying];
     });
-    expect(await result).not.toContain('CANARY');
+    expect(await result).toMatch(/out disappeared before it could be copied.*\nRESULT$/);
   }, 90_000);
 
   test.each(['--home', '--node n3'])(
@@ -468,6 +467,7 @@ test('gives an untrusted node no local connection that opens while the node dela
   started.push(server);
   await server.waitForOutput(/^Serving/m);
   const shell = await startShell('krgrun --home --allow-untrusted');
+  await hostile.run('delete hostile.proceed');
   await hostile.forge(
     'Prepare',
     '(reply) => new Promise((resolve) => { hostile.proceed = () => resolve(reply); })',
@@ -506,6 +506,20 @@ print('pid', os.getpid()); time.sleep(600)`;
   const pid = Number((await program.waitForOutput(/^pid (\d+)/m))[1]);
   expect(await migrationOutcome(pid, 'n2')).toMatch(refusalText('socket-not-migratable', 'a netlink socket'));
   expect(await migrationOutcome(pid, 'n3')).toBe('migrated');
+}, 90_000);
+
+test('sends no tree to an untrusted node whose standard input is the terminal of another session', async () => {
+  const code = `import os, subprocess
+master, terminal = os.openpty()
+job = subprocess.Popen(['krgrun', '--home', '--allow-untrusted', 'sh', '-c', 'echo pid $$; exec sleep 600'], stdin=terminal, start_new_session=True)
+input(); job.kill()`;
+  const program = lab.spawn('n1', [...setprivFor(ANNA), PYTHON, '-c', code], { cwd: '/' });
+  started.push(program);
+  const pid = Number((await program.waitForOutput(/^pid (\d+)/m))[1]);
+  const outcome = await migrationOutcome(pid, 'n2');
+  program.stdin.write('\n');
+  await program.result();
+  expect(outcome).toMatch(refusalText('tainted-foreign-terminal'));
 }, 90_000);
 
 describe('while an untrusted node delays a migration', () => {

@@ -15,7 +15,7 @@ import { readDescription, unsafePointOf } from './migration-source';
 
 type Dependencies = Pick<
   AgentContext,
-  'config' | 'fileServers' | 'files' | 'nativeDirectory' | 'peers' | 'remoteTrees'
+  'config' | 'fileServers' | 'files' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
 >;
 
 const DESCRIBE_TIMEOUT_MS = 5_000;

@@ -57,7 +57,10 @@ export interface MigrationSubject extends NodeLocalResources {
   readonly taint: Taint | undefined;
 }
 
-type HomeContext = Pick<AgentContext, 'config' | 'files' | 'fileServers' | 'nativeDirectory' | 'peers'>;
+type HomeContext = Pick<
+  AgentContext,
+  'config' | 'files' | 'fileServers' | 'nativeDirectory' | 'peers' | 'table'
+>;
 
 /**
  * Calls Prepare on the target, and starts a homefs server if the target needs the home node's files.
@@ -148,7 +151,7 @@ async function assertHomeAccount(
 // Rejects a placement that the rules for untrusted nodes and tainted trees forbid. Every migration, remote
 // exec and failover passes this check before the target learns anything about the tree.
 async function assertTrustRules(
-  { config, peers }: HomeContext,
+  { config, peers, table }: HomeContext,
   target: ClusterNode,
   subject: MigrationSubject,
   { description, source = 0 }: PrepareRequest,
@@ -165,7 +168,9 @@ async function assertTrustRules(
       peers,
       target,
       user === 'root' ? { kind: 'root' } : { kind: 'user', pid, hasOptIn },
-    ) ?? whyNotRestrictable(target, subject, description, goesToUntrusted);
+    ) ??
+    whyNotRestrictable(target, subject, description, goesToUntrusted) ??
+    (goesToUntrusted ? whyInputWithheld(table, subject, description) : undefined);
   if (rejection !== undefined) throw new RefusalError(rejection);
 }
 
@@ -233,6 +238,18 @@ function whyStillConnected(
   description: PrepareRequest['description'],
 ): Refusal | undefined {
   return taint === undefined ? localConnectionRefusal(description ?? {}, node) : undefined;
+}
+
+// A tainted tree's deputy reads only its controlling terminal, so a read from another terminal would wait forever.
+function whyInputWithheld(
+  table: HomeContext['table'],
+  { pid, taint }: MigrationSubject,
+  description: PrepareRequest['description'],
+): Refusal | undefined {
+  const readsTerminal = description?.channels?.some(({ kind, fd }) => kind === 'tty' && fd === 0) === true;
+  return readsTerminal && taint === undefined && table.byPid(pid)?.stat.ttyNr === 0
+    ? refusal('tainted-foreign-terminal')
+    : undefined;
 }
 
 // The untrusted node must describe the tree before the tree can leave, within the limits for its messages.
