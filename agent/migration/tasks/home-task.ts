@@ -65,6 +65,8 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private current: TaskGeneration | undefined;
   /** The open generations: the current one, those being started, and one being replaced. */
   private readonly generations = new Set<TaskGeneration>();
+  /** The generations that become current again if their successor fails to start. */
+  private readonly replaced = new Set<TaskGeneration | undefined>();
   private readonly state: TaskState;
   private readonly stateForwarder: StateForwarder;
   private checkpointOutputBytes = 0; // bytes of output that the current generation wrote before the latest checkpoint
@@ -96,10 +98,9 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   /** The memory that the task holds, apart from the messages that wait for krgrun. */
   get bufferedBytes(): number {
     const { buffers } = this;
-    // A lost generation keeps its buffered output until another generation becomes current.
-    const generations = [...new Set([...this.generations, ...(this.current ? [this.current] : [])])];
-    return generations.reduce(
-      (sum, generation) => sum + generation.bufferedBytes(buffers),
+    // A lost generation keeps its buffered output until another generation has started.
+    return [...new Set([...this.generations, ...this.replaced, this.current])].reduce(
+      (sum, generation) => sum + (generation?.bufferedBytes(buffers) ?? 0),
       this.launch.bundle.length + this.state.bufferedBytes + this.pendingStateBytes,
     );
   }
@@ -143,7 +144,10 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.usage = { cpuMs: 0, rssBytes: 0 };
     this.checkpointOutputBytes = this.pendingStateBytes = 0;
     this.pendingFullState = undefined;
+    current?.output.stopWaiting();
+    this.replaced.add(current);
     const refusal = await nextGeneration.startFrom(this.state);
+    this.replaced.delete(current);
     if (refusal !== undefined) {
       Object.assign(this, before);
       return refusal;

@@ -95,7 +95,7 @@ export class TaskGeneration {
 
   /** Sends a recent state ahead of the start. Resolves when the node has received the state. */
   precopy(state: Buffer): Promise<Refusal | undefined> {
-    this.precopiedState = state;
+    if (!this.isClosed) this.precopiedState = state;
     this.link.send({ kind: 'ahead', data: state });
     return this.waitForReply('ready', PRECOPY_TIMEOUT_MS);
   }
@@ -145,12 +145,14 @@ export class TaskGeneration {
   /** Closes the link, which kills this run of the task. No further messages are delivered. */
   close(): void {
     this.isClosed = true;
+    this.precopiedState = undefined;
     this.link.close();
     this.listener.onClosed();
     this.settleAll(refuse('task-start-aborted').error);
   }
 
   private waitForReply(kind: TaskMessage['kind'], timeoutMs: number): Promise<Refusal | undefined> {
+    if (this.isClosed) return Promise.resolve(refuse('task-start-aborted').error);
     return new Promise((resolve) => {
       const settle = (refusal: Refusal | undefined): void => {
         clearTimeout(timer);

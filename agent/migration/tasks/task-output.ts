@@ -2,6 +2,7 @@
 // that can restart from a checkpoint of its state. Output is either delivered immediately, or buffered until
 // a later checkpoint arrives. With buffering, a restart never repeats delivered output.
 
+import { detachedBytes } from '../../../proto/detach';
 import { appendChunk } from './chunk-buffer';
 
 /** Receives the delivered output. */
@@ -56,15 +57,20 @@ export class TaskOutput {
     if (bytes <= this.receivedBytes) this.notifyWaiter();
   }
 
+  /** Drops the callback of `whenReceived`, and with it the checkpoint that waits. */
+  stopWaiting(): void {
+    this.waiter = NO_WAITER;
+  }
+
   /** Delivers the buffered output up to the stream offset `bytes`, or all buffered output by default. */
   release(bytes = Infinity): void {
     while (this.buffered[0] !== undefined && this.deliveredBytes < bytes) {
       const [first] = this.buffered;
       const part = first.subarray(0, bytes - this.deliveredBytes);
       if (part.length === first.length) this.buffered.shift();
-      else this.buffered[0] = first.subarray(part.length);
+      else this.buffered[0] = detachedBytes(first.subarray(part.length));
       this.deliveredBytes += part.length;
-      this.deliver(part);
+      this.deliver(detachedBytes(part));
     }
   }
 

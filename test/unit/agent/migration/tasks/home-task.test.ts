@@ -11,6 +11,8 @@ import {
 import type * as Links from '../../../../../agent/migration/tasks/task-link';
 import { computeDelta } from '../../../../../task/delta';
 
+let mockLoseTarget: () => void;
+
 // Node 2 gets ready, and then never confirms a pre-copy.
 jest.mock('../../../../../agent/migration/tasks/task-link', () => {
   const { openTaskLink } = jest.requireActual<typeof Links>('../../../../../agent/migration/tasks/task-link');
@@ -18,7 +20,10 @@ jest.mock('../../../../../agent/migration/tasks/task-link', () => {
     node === 1
       ? openTaskLink(peers, localHost, node, listener)
       : {
-          send: ({ kind }) => void (kind === 'prepare' && listener.receive({ kind: 'ready' })),
+          send: ({ kind }) => {
+            mockLoseTarget = () => listener.onLost('the node has failed');
+            if (kind === 'prepare') listener.receive({ kind: 'ready' });
+          },
           bufferedBytes: () => 0,
           close: () => undefined,
         };
@@ -39,7 +44,7 @@ interface StartedTask {
   readonly readAll: () => void;
 }
 
-async function startTask(quotaBytes = Infinity): Promise<StartedTask> {
+async function startTask(quotaBytes = Infinity, checkpointMs = 0): Promise<StartedTask> {
   const commands: TaskMessage[] = [];
   const sent: TaskMessage[] = [];
   let sendFromTask: MessageHandler = () => undefined;
@@ -62,7 +67,7 @@ async function startTask(quotaBytes = Infinity): Promise<StartedTask> {
   };
   const peers = { self: { id: 1 }, members: [], name: () => 'n1' };
   const task: HomeTask = new HomeTask({ peers, localHost } as never, {
-    start: { checkpointMs: 0 } as never,
+    start: { checkpointMs } as never,
     bundle: Buffer.alloc(0),
     send: (message) => (sent.push(message), writer.send(message)),
     persistsState: true,
@@ -118,6 +123,27 @@ test('counts a pre-copied state once, also after a later checkpoint has replaced
   expect(task.bufferedBytes >> 20).toBe(9);
   task.close();
   await migration;
+});
+
+test('ends a migration at once if the target is lost before the pre-copy', async () => {
+  const { task, commands, report } = await startTask();
+  await report({ kind: 'checkpoint', data: Buffer.alloc(8 * MIB) });
+  const migration = task.migrate(2);
+  while (commands.at(-1)?.kind !== 'soon') await nextTurn();
+  mockLoseTarget();
+  await report({ kind: 'checkpoint', data: Buffer.alloc(8 * MIB) });
+  expect(await migration).toMatchObject({ ok: false, error: { code: 'task-start-aborted' } });
+  task.close();
+});
+
+test("counts a lost generation's output while the successor starts", async () => {
+  const { task, commands, report } = await startTask(Infinity, 1e6);
+  const chargedAtStart = jest.spyOn(commands, 'push').mockImplementation(() => task.bufferedBytes);
+  const invalidDelta = computeDelta(Buffer.alloc(MIB), Buffer.alloc(MIB)) ?? Buffer.alloc(0);
+  await report({ kind: 'output', data: Buffer.alloc(MIB) }, { kind: 'checkpoint', data: invalidDelta });
+  while (chargedAtStart.mock.lastCall?.[0]?.kind !== 'begin') await nextTurn();
+  expect(chargedAtStart.mock.results.at(-1)?.value).toBe(MIB);
+  task.close();
 });
 
 test('ends a task whose delta would grow the state beyond the memory quota', async () => {

@@ -50,3 +50,10 @@ test('restarts a lost task unless output would be duplicated, or the task is los
   expect(whyNotRestartable({ deliveredSinceCheckpoint: 1, losses: 0 })).toContain('--checkpoint-every');
   expect(whyNotRestartable({ deliveredSinceCheckpoint: 0, losses: 5 })).toContain('lost 5 times');
 });
+
+test('keeps no large buffer for a small rest of the output', () => {
+  const { output } = createOutput(true);
+  output.append(Buffer.alloc(1 << 20));
+  output.release((1 << 20) - 1);
+  expect(output['buffered'][0]?.buffer.byteLength).toBeLessThan(1 << 16);
+});
