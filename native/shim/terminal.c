@@ -358,7 +358,8 @@ static ssize_t write_master(struct channel *channel, const void *buffer, size_t 
     return count;
 }
 
-static const struct channel_operations pty_operations = {.read = read_master, .write = write_master};
+static const struct channel_operations pty_operations = {
+    .read = read_master, .write = write_master, .writes_eof_marks = true};
 
 void pty_install_operations(struct pty *pty) {
     active_pty = pty;

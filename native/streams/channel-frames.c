@@ -102,6 +102,7 @@ static void handle_data(struct streams *streams, struct reader *reader) {
     struct channel *channel = find_channel(streams, read_u16(reader));
     uint64_t offset = read_u64(reader);
     if (!reader->ok || channel == NULL || !channel->receiver.exists || channel->receiver.eof) return;
+    if (bytes_left(reader) == 0 && !channel->operations->writes_eof_marks) return;
     receiver_accept(&channel->receiver, offset, reader->pos, bytes_left(reader));
 }
 

@@ -87,6 +87,8 @@ struct channel;
 struct channel_operations {
     ssize_t (*read)(struct channel *channel, void *buffer, size_t size);
     ssize_t (*write)(struct channel *channel, const void *buffer, size_t size);
+    /* Whether `write` consumes EOF marks. Any other channel would wait forever to write such a mark. */
+    bool writes_eof_marks;
     /* Optional: opens a non-blocking reading end of the pipe that the channel writes to, or returns -1. */
     int (*open_reader)(const struct channel *channel);
     /*

@@ -38,6 +38,7 @@ test.each([
   ['leaves no settings behind while the job is stopped', 'stop', { restored: true, reapplied: true }],
   ['loses the terminal when the job ends', 'ended', { restored: true, unchanged: true, output: '' }],
   ['can end the raw mode that the program had set at home', 'editor', { normal: true }],
+  ["cannot keep the deputy busy with a terminal's end-of-input mark in a pipe", 'empty', { closed: true }],
   ["cannot fill the deputy's memory with output that must wait", 'flood', { bounded: true }],
 ])('an untrusted node %s', (_title, scenario, expected) => {
   const args = [FIXTURE, NATIVE_DIRECTORY, JSON.stringify(FRAME), scenario, PLAN];
