@@ -24,6 +24,9 @@
 
 enum { MAX_FILES = 64, MAX_BYTES = 16 << 20, BLOCK_BYTES = 1 << 16 };
 
+/* <linux/magic.h> has these only since Linux 5.17. */
+static const uint32_t CIFS_MAGIC = 0xff534d42, SMB2_MAGIC = 0xfe534d42;
+
 static const char ACCESS_ACL[] = "system.posix_acl_access";
 
 /* The users to whom a file's mode applies. CRIU's images contain only the mode. */
@@ -98,8 +101,9 @@ static int open_held_file(const char *path, uint64_t inode, struct stat *file_st
     int file = open_expected_file(path, O_RDONLY, 0, file_stat);
     /* The agent rounds a number above 2^53. */
     if (file < 0 || (double)file_stat->st_ino == (double)inode) return file;
-    /* A remote node may have its own mount of a FUSE file system such as sshfs, with other numbers. */
-    if (fstatfs(file, &system) == 0 && system.f_type == FUSE_SUPER_MAGIC) return file;
+    /* A remote node may have its own mount of sshfs or SMB, with other numbers. */
+    const uint32_t type = fstatfs(file, &system) == 0 ? (uint32_t)system.f_type : 0;
+    if (type == FUSE_SUPER_MAGIC || type == CIFS_MAGIC || type == SMB2_MAGIC) return file;
     close(file);
     errno = ESTALE;
     return -1;
@@ -115,7 +119,8 @@ void back_up_files(const FileBackup *request) {
         const HeldFile *held = request->files[i];
         struct stat file_stat;
         int file = open_held_file(held->path, held->inode, &file_stat);
-        if (file < 0 && (errno == ENOENT || errno == ESTALE)) missing_path = held->path;
+        if (file < 0 && (errno == ENOENT || errno == ESTALE || errno == ELOOP || errno == ENOTDIR))
+            missing_path = held->path;
         const struct file_access access =
             file < 0 ? (struct file_access){0} : access_of(file, file_stat.st_gid);
         if (write(access_list, &access, sizeof access) != sizeof access)

@@ -66,7 +66,7 @@ const STRICTEST_FIRST: readonly FileUse[] = [
 ];
 const UNLINKED_PATTERN = / \(deleted\)$|^\/(SYSV|memfd:)/;
 // CRIU handles these paths specially, or the preflight has already refused them as devices.
-const KERNEL_PATH_PATTERN = /^\/(proc|sys|dev\/(?!shm\/))/;
+const KERNEL_PATH_PATTERN = /^\/((proc|sys)(\/|$)|dev\/(?!shm\/))/;
 
 /** Whether a descriptor is open for writing to a regular file that has a name. */
 export function isWrittenFile({ fd }: ProcessFd): boolean {

@@ -292,8 +292,9 @@ export class TreeInspector {
     if (!hasUntrustedNodes || !hasHomeFiles(this.agent, root)) return [];
     const found = await followHeldFiles(this.agent.files, facts.user, facts.files);
     const mounts = readMounts(namespaceReferenceOf(this.agent, root));
-    // homefs shows the home node's inode numbers. Any other FUSE mount may invent its own.
-    const hasOwnNumbers = (mountId = -1): boolean => /^fuse(?!\.krg$)/.test(mounts.get(mountId)?.type ?? '');
+    // homefs shows the home node's inode numbers. Any other FUSE mount, and SMB, may invent its own.
+    const hasOwnNumbers = (mountId = -1): boolean =>
+      /^(fuse(?!\.krg$)|cifs|smb3)/.test(mounts.get(mountId)?.type ?? '');
     return facts.files.flatMap(({ path, use, inode: listed }, index) => {
       const { inode = listed, mountId } = found[index] ?? {};
       return inode === undefined ? [] : { path, use, inode: hasOwnNumbers(mountId) ? 0 : inode };

@@ -21,11 +21,11 @@ test('lists each file once with its most demanding use, and omits unnamed and ke
         map('/memfd:x'),
         map('[heap]'),
       ],
-      ['/a', '/proc/1', '/c'].map((path) => ({ path, procPath: '' })),
+      ['/a', '/proc/1', '/sys', '/processing'].map((path) => ({ path, procPath: '' })),
     ).map(({ path, use }) => ({ path, use })),
   ).toEqual([
     { path: '/a', use: 'mapped' },
     { path: '/b', use: 'shared' },
-    { path: '/c', use: 'cwd' },
+    { path: '/processing', use: 'cwd' },
   ]);
 });
