@@ -1,5 +1,5 @@
 # Derives a package's library dependencies from its ELF files, and checks that the oldest supported
-# distribution, Ubuntu 22.04, can satisfy them. Sourced by scripts/package, after criu.sh.
+# distribution, Ubuntu 22.04, can satisfy them. Sourced by scripts/package and scripts/make-image, after criu.sh.
 
 newest_glibc=2.35 newest_glibcxx=3.4.30 # the symbol versions of Ubuntu 22.04
 # The libraries that every supported distribution has, in a package of its own.

@@ -1,14 +1,15 @@
-# Provides the Node.js that a package bundles for machines whose distribution has none that is new enough.
-# Sourced by scripts/package. The bundled copy must be a long-term support (LTS) release that still gets
-# security updates.
+# Provides the Node.js that a package or a boot image bundles, for machines whose distribution has none that is new
+# enough. Sourced by scripts/package and scripts/make-image. The bundled copy must be a long-term support (LTS)
+# release that still gets security updates.
 
-bundled_major=24 # the release line that is fetched from conda-forge
+bundled_major=26 # the oldest release line that krg supports, which is fetched from conda-forge
 
-# is_supported_lts PROGRAM: succeeds if PROGRAM is an LTS release of Node.js before its end of life. The release
-# lines end on April 30: line 20 in 2026, line 22 in 2027, and so on (github.com/nodejs/Release).
+# is_supported_lts PROGRAM: succeeds if PROGRAM is an LTS release of Node.js that krg supports, before its end of life.
+# Line 26 ends on April 30, 2029, and each later line one year after its predecessor (github.com/nodejs/Release).
 is_supported_lts() {
-  "$1" -e 'const endYear = 2016 + Math.ceil(parseInt(process.versions.node) / 2);
-    process.exit(process.release.lts && Date.now() < Date.UTC(endYear, 4, 1) ? 0 : 1)' 2>/dev/null
+  "$1" -e 'const major = parseInt(process.versions.node);
+    process.exit(major >= process.argv[1] && process.release.lts && Date.now() < Date.UTC(2003 + major, 4, 1) ? 0 : 1)' \
+    "$bundled_major" 2>/dev/null
 }
 
 # is_bundleable PROGRAM: succeeds for a supported LTS release that runs on every supported distribution.
@@ -31,7 +32,7 @@ fetch_nodejs() {
   micromamba create --yes --quiet --prefix "$environment" --relocate-prefix "$2" --always-copy \
     --override-channels --channel conda-forge "nodejs=$bundled_major" || return
   is_supported_lts "$environment/bin/node" \
-    || { echo "Node.js $bundled_major is no longer supported: raise bundled_major in ${BASH_SOURCE[0]}" && return 1; }
+    || { echo "conda-forge's Node.js $("$environment/bin/node" -v) is not a supported LTS release" && return 1; }
   install -D -m 755 "$environment/bin/node" "$1/bin/node" || return
   for library in $(ldd "$environment/bin/node" | grep -o "$environment/[^ ]*"); do
     install -D -m 644 "$library" "$1/lib/${library##*/}" || return
@@ -56,7 +57,7 @@ stage_nodejs() {
     quietly "Could not fetch Node.js $bundled_major: see above, or set KRG_NODE." fetch_nodejs "$1" "$2"
     finish 'done'
   else
-    fail "Cannot bundle ${KRG_NODE:-$program}, because it is not an official LTS release of Node.js that still gets security updates. Set KRG_NODE to the node program of such a release, or unset KRG_NODE and install micromamba. KRG_NODE=system builds a package that installs only where the distribution has Node.js 20, such as Debian 13."
+    fail "Cannot bundle ${KRG_NODE:-$program}, because it is not an official LTS release of Node.js $bundled_major or newer that still gets security updates. Set KRG_NODE to the node program of such a release, or unset KRG_NODE and install micromamba. KRG_NODE=system builds a package that installs only where the distribution has Node.js $bundled_major."
   fi
   ok nodejs "bundling $("$1/bin/node" -v)"
 }

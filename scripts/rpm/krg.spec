@@ -15,7 +15,7 @@ License: MIT and GPL-2.0-only and LGPL-2.1-or-later
 ExclusiveArch: x86_64
 AutoReqProv: no
 Requires: %{krg_requires}
-Recommends: nodejs >= 1:20
+Recommends: nodejs >= 1:26
 Suggests: htop, psmisc
 
 %description
