@@ -5,7 +5,7 @@
 #   docker run --rm -it krg                          # the demo, with rootless agents
 #   docker run --rm -it --privileged krg             # the demo, with native processes
 #   docker run --rm --init --privileged -v /run -v /tmp -v /var/tmp krg npm test
-FROM node:20-trixie
+FROM node:26-trixie
 
 # Tests run commands as other users, who must be able to read the checkout.
 WORKDIR /srv/krg

@@ -10,6 +10,9 @@ const millisecondsPerTest = {
   soak: 7 * 24 * 3_600_000, // the caller chooses the duration; the test detects hangs itself
 };
 
+// The packages that ship only ES modules, which Jest cannot require without an experimental flag of Node.js.
+const ES_MODULES = '(@peculiar|asn1js|commander|fast-check|pure-rand)';
+
 const needsPrivileges = { testRunner: '<rootDir>/scripts/jest/privileged-runner.cjs' };
 const setUp = ['<rootDir>/scripts/jest/timeouts.cjs'];
 
@@ -24,13 +27,14 @@ const project = (name, testMatch, more = {}) => ({
   setupFilesAfterEnv: setUp,
   // client-bundle exists only in dist/, where the build bundles client.ts. Tests use the source instead.
   moduleNameMapper: { '^./client-bundle$': '<rootDir>/cli/standalone/client' },
+  transformIgnorePatterns: [`/node_modules/(?!${ES_MODULES}/)`],
   transform: {
-    '^.+\\.ts$': [
+    [String.raw`\.ts$|/${ES_MODULES}/.*\.js$`]: [
       '@swc/jest',
       {
         swcrc: false,
         sourceMaps: 'inline',
-        jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
+        jsc: { target: 'es2024', parser: { syntax: 'typescript' } },
         module: { type: 'commonjs' },
       },
     ],

@@ -2,12 +2,14 @@
 import { setFlagsFromString } from 'node:v8';
 import { disableInspectorSignal } from '../proto/inspector-signal';
 import { loadBundle } from './bundle';
-import { runTimeFlags } from './platform/config/node-flags';
+import { RUN_TIME_FLAGS } from './platform/config/node-flags';
 import { setProcessTitle } from './platform/linux/process-title';
 
 disableInspectorSignal(process);
+// A small buffer keeps its whole pool alive, and the memory quotas assume pools of this size instead of 64 KiB.
+Buffer.poolSize = 8192;
 setProcessTitle('krgd', process.argv.slice(2));
 const { krgd } = loadBundle();
 // After loading, because V8 rejects a code cache that was created with other flags.
-for (const flag of runTimeFlags(process.versions.v8)) setFlagsFromString(flag);
+for (const flag of RUN_TIME_FLAGS) setFlagsFromString(flag);
 krgd.start();

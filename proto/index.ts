@@ -2,7 +2,7 @@
 // services and of most messages (the rest are in generated/krg/), and `packageDefinition`, from which clients
 // and servers load the services into grpc-js.
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
-import { Root, Service, type INamespace, type Method, type Namespace, type Type } from 'protobufjs/light';
+import { Root, Service, type Method, type Namespace, type Type } from 'protobufjs/light';
 import definitions from './generated/krg.json';
 import { NameReader, NameWriter } from './name-codec';
 
@@ -16,7 +16,7 @@ const FORMAT = { longs: Number, enums: String, defaults: true, oneofs: true };
 const PROCESSES_PER_BATCH = 64;
 
 /** The definitions of all of krg's messages and services. */
-export const protoSchema = Root.fromJSON(definitions as unknown as INamespace).get('krg') as Namespace;
+export const protoSchema = Root.fromJSON(definitions).get('krg') as Namespace;
 
 /**
  * All of krg's services, for `grpc.loadPackageDefinition`. Built by hand because @grpc/proto-loader would
@@ -69,8 +69,8 @@ function codecOf(type: Type | null): {
   };
 }
 
-// protobufjs keeps an object for each field until a message is complete. With thousands of processes, those
-// objects would make the agent collect its whole heap many times. Concatenated messages decode as one message.
+// protobufjs copies every nested object before it encodes a message. With thousands of processes, those
+// copies would make the agent collect its whole heap many times. Concatenated messages decode as one message.
 function encodeInBatches(
   { processes = [], ...rest }: { processes?: object[] },
   encode: (value: object) => Buffer,

@@ -13,4 +13,9 @@ export class NameReader extends BufferReader {
   override string(): string {
     return textOf(this.bytes() as Buffer);
   }
+
+  /** protobufjs reads the strings of proto3 with this method, which by default rejects invalid UTF-8. */
+  override stringVerify(): string {
+    return this.string();
+  }
 }

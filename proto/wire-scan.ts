@@ -46,7 +46,7 @@ export function scanMessage(
 }
 
 // The scanner must see the same fields as the decoder. It therefore reads numbers with the decoder's own
-// reader, and rejects a field with the wrong wire type, which the decoder would read by its declared type.
+// reader, and rejects a field with the wrong wire type, which the decoder would skip.
 class Scanner {
   private readonly reader: BufferReader;
   private values = 0;

@@ -23,7 +23,7 @@ export class BundleError extends Error {
   override readonly name = 'BundleError';
 }
 
-const NODE_TARGET = 'node20'; // the oldest version that a cluster node may have
+const NODE_TARGET = 'node26'; // the oldest version that a cluster node may have
 
 /**
  * Bundles a .js, .mjs, .cjs or .ts file. Identical sources produce the same hash in any directory.

@@ -74,7 +74,7 @@ export class WorkerTaskContext implements TaskContext {
     this.post({ type: 'log', text });
   }
 
-  private post(message: FromWorker, transferList: readonly ArrayBuffer[] = []): void {
+  private post(message: FromWorker, transferList: ArrayBuffer[] = []): void {
     this.port.postMessage(message, transferList);
   }
 

@@ -85,7 +85,7 @@ export class TaskExecution {
       stderr: true, // keeps Node.js from piping the streams; see output.ts
     });
     this.worker.on('message', (message: FromWorker) => this.handleWorkerMessage(message));
-    this.worker.on('error', ({ message, stack = message }) =>
+    this.worker.on('error', ({ message, stack = message }: Error) =>
       this.fail({ message, stack, began: this.hasStarted }),
     );
     this.worker.on('exit', (code) => this.handleWorkerExit(code));

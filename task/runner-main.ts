@@ -48,7 +48,7 @@ function main(): void {
       );
     },
   });
-  channel.on('data', (chunk) => {
+  channel.on('data', (chunk: Buffer) => {
     for (const message of reader.push(chunk)) {
       if (message.type === 'load' && message.directory !== undefined)
         enterDirectory(message.directory, message.directoryOwner);

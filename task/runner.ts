@@ -80,7 +80,7 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     });
     this.channel = this.process.stdio[3] as Socket;
     this.reader = new MessageReader<FromRunner>(freeBytes, MAX_RUNNER_JSON_BYTES, acceptRunnerFields);
-    this.channel.on('data', (chunk) =>
+    this.channel.on('data', (chunk: Buffer) =>
       handle(() => this.parseMessages(chunk).forEach((message) => this.emitMessage(message))),
     );
     this.channel.on('error', ignoreError); // the process has died, which `exit` reports

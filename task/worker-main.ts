@@ -52,7 +52,7 @@ async function main(workerTask: WorkerTask, port: Port): Promise<void> {
   replaceStream('stdout', output);
   replaceStream('stderr', new DirectOutput(2));
   process.setSourceMapsEnabled(true);
-  const post = (message: FromWorker, transferList: readonly ArrayBuffer[] = []): void =>
+  const post = (message: FromWorker, transferList: ArrayBuffer[] = []): void =>
     port.postMessage(message, transferList);
   let began = false;
   try {

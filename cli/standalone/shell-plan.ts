@@ -1,5 +1,5 @@
 // Builds shell code for commands such as krgsh and restart, which must replace themselves with another
-// program. Node.js 20 cannot call exec(2), so a wrapper script in bin/ runs the Node.js tool and evaluates
+// program. `process.execve` would pass on the signal dispositions and descriptor flags that Node.js has changed, so a wrapper script in bin/ runs the Node.js tool and evaluates
 // the tool's output in /bin/sh. The chosen program thereby keeps the wrapper's PID, parent, streams and
 // terminal.
 import { existsSync } from 'node:fs';

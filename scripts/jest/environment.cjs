@@ -6,10 +6,9 @@ const { TestEnvironment } = require('jest-environment-node');
 
 module.exports = class extends TestEnvironment {
   // Jest has no option for the kind of context, so vm.createContext is replaced while Jest creates the context.
-  // Before Node.js 20.18, the constant is undefined, which selects the default kind.
   constructor(...args) {
     const { createContext } = vm;
-    vm.createContext = () => createContext(vm.constants?.DONT_CONTEXTIFY);
+    vm.createContext = () => createContext(vm.constants.DONT_CONTEXTIFY);
     try {
       super(...args);
     } finally {

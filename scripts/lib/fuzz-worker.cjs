@@ -38,7 +38,7 @@ function loadTarget() {
   Module._extensions['.js'] = (module, file) =>
     instrumented.has(file) ? module._compile(read(file), file) : loadJavaScript(module, file);
   Module._extensions['.ts'] = (module, file) => {
-    const jsc = { target: 'es2022', parser: { syntax: 'typescript' } };
+    const jsc = { target: 'es2024', parser: { syntax: 'typescript' } };
     module._compile(
       transformSync(read(file), { swcrc: false, jsc, module: { type: 'commonjs' } }).code,
       file,

@@ -98,11 +98,11 @@ missing_tools() {
   printf '%s' "${lacking#, }"
 }
 
-# require_node: exits unless Linux, Node.js 20 and npm are present. Without them, no part of krg runs.
+# require_node: exits unless Linux, Node.js 26 and npm are present. Without them, no part of krg runs.
 require_node() {
   [ "$(uname -s)" = Linux ] || fail "krg runs on Linux only, and this machine runs $(uname -s)."
-  command -v node >/dev/null || fail 'Node.js is not installed: install Node.js 20 or newer, with npm.'
-  [ "$(node -p 'parseInt(process.versions.node)')" -ge 20 ] \
-    || fail "krg needs Node.js 20 or newer, and this machine has $(node -v): install a newer Node.js."
+  command -v node >/dev/null || fail 'Node.js is not installed: install Node.js 26 or newer, with npm.'
+  [ "$(node -p 'parseInt(process.versions.node)')" -ge 26 ] \
+    || fail "krg needs Node.js 26 or newer, and this machine has $(node -v): install a newer Node.js."
   command -v npm >/dev/null || fail 'npm is not installed: install the npm version that matches your Node.js.'
 }

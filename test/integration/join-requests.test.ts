@@ -2,7 +2,7 @@
 // approval code and waits until root approves the code. The tests cover who is admitted under which node ID,
 // and when a machine's clock is set. A remembered machine rejoins without approval by signing a challenge
 // with a key that is normally sealed in its TPM.
-import { generateKeyPairSync, type KeyPairKeyObjectResult } from 'node:crypto';
+import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -109,7 +109,7 @@ interface JoinAttempt {
   /** Resolves with the assigned node ID. */
   readonly joined: Promise<number | undefined>;
   readonly prove: (signature: Buffer) => Promise<void>;
-  readonly sign: (keyPair: KeyPairKeyObjectResult) => Buffer;
+  readonly sign: (keyPair: Record<'publicKey' | 'privateKey', KeyObject>) => Buffer;
 }
 
 interface PendingJoin {

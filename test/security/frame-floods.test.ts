@@ -77,7 +77,7 @@ test.each([
   attacker.write(HELLO);
   // The first call opens stream 1.
   const requestStart = Buffer.of(HEADERS, END_HEADERS, 0, 0, 0, 1);
-  attacker.on('data', (bytes) => bytes.includes(requestStart) && attacker.write(frames));
+  attacker.on('data', (bytes: Buffer) => bytes.includes(requestStart) && attacker.write(frames));
   try {
     expect(await isDisconnected(attacker)).toBe(true);
   } finally {

@@ -1,5 +1,5 @@
 // Tests that no peer aborts the agent with an HTTP/2 frame of the wrong size. The lab tests fail without the
-// frame filter only if Node.js contains nghttp2 before 1.68.1, as Node.js 20 does.
+// frame filter only if Node.js uses nghttp2 before 1.68.1.
 import { once } from 'node:events';
 import http2 from 'node:http2';
 import { Socket, type AddressInfo } from 'node:net';

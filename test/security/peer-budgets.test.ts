@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { connect, constants, createServer } from 'node:http2';
+import { connect, constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -70,8 +70,9 @@ test('limits the incomplete requests of all calls together, until the calls end'
 test('limits the incomplete responses of all calls together, until the calls end', async () => {
   const sender = { id: 12, isUntrusted: true } as const;
   const server = createServer().listen(0, '127.0.0.1');
-  server.on('stream', (stream) => {
-    stream.on('error', () => undefined).respond({ 'content-type': 'application/grpc' });
+  server.on('stream', (stream: ServerHttp2Stream) => {
+    stream.on('error', () => undefined);
+    stream.respond({ 'content-type': 'application/grpc' });
     stream.resume().write(HEADER);
   });
   await once(server, 'listening');

@@ -119,7 +119,7 @@ test.each([
   ['grants no window', { initialWindowSize: 0 }],
   ['allows no streams', { maxConcurrentStreams: 0 }],
 ])('a client destroys the stream of an ended call if the server %s', async (_title, settings) => {
-  const server = http2.createServer({ settings }).on('stream', (stream) => {
+  const server = http2.createServer({ settings }).on('stream', (stream: ServerHttp2Stream) => {
     stream.on('error', () => undefined).resume();
     stream.respond({ 'content-type': 'application/grpc', 'grpc-status': '14' }, { endStream: true });
   });

@@ -1,7 +1,7 @@
 // The multicast DNS responder that lets `krgadm discover` find a cluster. Runs on the CA node while the
 // join port is open, if `join.announce` is enabled in the configuration.
 import { X509Certificate } from 'node:crypto';
-import { createSocket, type RemoteInfo } from 'node:dgram';
+import { createSocket } from 'node:dgram';
 import { isIPv4 } from 'node:net';
 import type { MulticastDNS } from 'multicast-dns';
 import { buildRecords, SERVICE, type DiscoveredCluster } from '../../../proto/discovery';
@@ -80,7 +80,7 @@ export class Announcement {
       ...(isIPv4(address) ? { interface: address } : {}),
     });
     const [read] = socket.listeners('message');
-    socket.removeAllListeners('message').on('message', (message: Buffer, from: RemoteInfo) => {
+    socket.removeAllListeners('message').on('message', (message, from) => {
       if (isSmallQuery(message)) read?.(message, from);
     });
     responder.on('query', ({ questions }) => {

@@ -92,7 +92,7 @@ async function awaitApproval(
       if (reply.joined !== null) return resolve(reply.joined);
       void proveTpmIdentity(client, seed, reply, request.csr ?? '').then(() => showCode(reply.approvalCode));
     });
-    replies.on('error', ({ message }) => {
+    replies.on('error', ({ message }: Error) => {
       error = /Last error: (?:Error: )?(.*?)(?:\. Resolution note|$)/.exec(message)?.[1] ?? message;
       resolve(undefined);
     });

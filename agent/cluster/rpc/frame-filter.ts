@@ -1,6 +1,6 @@
 // Checks the header of every HTTP/2 frame from a peer that is not trusted, before Node.js parses the frame.
 // The parser, nghttp2, runs in the agent's own process, and before version 1.68.1 aborts that process on a frame
-// of the wrong size (CVE-2026-27135). Node.js 20 contains such a version. Node.js 26.8 aborts if a new stream
+// of the wrong size (CVE-2026-27135). A distribution may link such a version. Node.js 26.8 aborts if a new stream
 // follows in the chunk in which the session was destroyed, so the filter starts a new chunk for each stream.
 import type { Http2Session } from 'node:http2';
 import type { Socket } from 'node:net';

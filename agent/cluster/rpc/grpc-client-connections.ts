@@ -126,7 +126,7 @@ function limitDialed(server: Sender, socket: Socket): void {
     old.destroy(new Error('too many connections to this server'));
 }
 
-// On Node.js 20, a socket reports no certificate after getPeerX509Certificate(), so an unknown peer is filtered.
+// A peer without a member's certificate is filtered too.
 function filterIfRestricted(socket: Duplex): Duplex {
   if (!(socket instanceof TLSSocket)) return socket;
   const member = memberOf(socket.getPeerCertificate()?.subject?.CN);

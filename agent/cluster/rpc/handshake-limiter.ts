@@ -17,7 +17,7 @@ export function createTlsServer(options: TlsOptions): Server {
     .on('secureConnection', (socket) => {
       const { _parent: tcpSocket } = socket as unknown as { _parent: Socket };
       rotation.remove(tcpSocket);
-      // A rejected socket can still report a corrupt record, and Node.js 20.19 adds no listener of its own.
+      // A rejected socket can still report a corrupt record, which must not become an uncaught exception.
       socket.on('error', () => socket.destroy());
     })
     .on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {

@@ -1,4 +1,4 @@
-// Reads a peer's certificate without two faults of Node.js. `getPeerCertificate` crashes Node.js 20 and 22 on a
+// Reads a peer's certificate without two faults of Node.js. `getPeerCertificate` has crashed earlier releases on a
 // crafted extension, and so must see only what the CA has signed. `getPeerX509Certificate` leaks the peer's chain.
 import { X509Certificate } from 'node:crypto';
 import { TLSSocket, type PeerCertificate } from 'node:tls';

@@ -19,16 +19,12 @@ export const NODE_FLAGS: readonly string[] = [
   '--max-old-space-size=512',
   '--single-threaded-gc',
   '--no-concurrent-recompilation',
+  '--no-concurrent-sparkplug',
   NO_INSPECTOR_FLAG,
 ];
 
 /**
- * Returns the flags that the agent sets at run time. On the command line, `--optimize-for-size` would override the
- * size of the semi-space with 1 MiB, and a flag that this version of V8 does not know would be fatal.
- *
- * Almost no code in the agent is hot enough to repay the cost of optimizing compilation, which competes with
- * CRIU for the CPU. V8 11.3 (Node.js 20) therefore gets 15 times its default interrupt budget.
+ * The flags that the agent sets at run time. On the command line, `--optimize-for-size` would override the size of
+ * the semi-space with 1 MiB, and a flag that a later version of V8 does not know would be fatal.
  */
-export function runTimeFlags(v8Version: string): string[] {
-  return ['--optimize-for-size', ...(v8Version.startsWith('11.3.') ? ['--interrupt-budget=1000000'] : [])];
-}
+export const RUN_TIME_FLAGS: readonly string[] = ['--optimize-for-size'];

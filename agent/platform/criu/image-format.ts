@@ -152,7 +152,6 @@ function valueIn(message: Buffer, fieldNumber: number): Field['value'] {
   return undefined;
 }
 
-// protobufjs's uint32() cannot be used here, because it loses its position on a varint of six to nine bytes.
 function readVarint(reader: Reader): bigint {
   const { high, low } = reader.uint64();
   return (BigInt(high >>> 0) << 32n) | BigInt(low >>> 0);

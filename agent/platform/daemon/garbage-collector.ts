@@ -10,7 +10,6 @@ let collect: Collect | undefined;
 export function collectGarbage(scope: 'minor' | 'full'): void {
   if (collect === undefined) setFlagsFromString('--expose-gc');
   collect ??= runInNewContext('gc') as Collect;
-  // Node.js 20 treats any argument as a request for a minor collection.
   if (scope === 'minor') collect({ type: 'minor' });
   else collect();
 }

@@ -32,7 +32,7 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   constructor(protected readonly socket: Socket) {
     super();
     coalesceQueuedChunks(socket);
-    socket.on('data', (chunk) => this.receive(chunk));
+    socket.on('data', (chunk: Buffer) => this.receive(chunk));
     socket.on('close', () => this.emit('close'));
     socket.on('drain', () => this.emit('drain'));
     socket.on('error', () => socket.destroy()); // owners act on the 'close' event that follows

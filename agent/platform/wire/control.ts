@@ -39,9 +39,32 @@ class BoundedReader extends NameReader {
     super(payload);
   }
 
+  override tag(): number {
+    return this.counted(super.tag());
+  }
+
+  override size(): number {
+    return this.counted(super.size());
+  }
+
   override uint32(): number {
-    if (--this.varintsLeft < 0) throw new Error('the message has too many fields');
-    return super.uint32();
+    return this.counted(super.uint32());
+  }
+
+  // The readers of packed lists bypass uint32() for small numbers.
+  override uint32s(list: number[] = []): number[] {
+    const before = list.length;
+    return this.counted(list, super.uint32s(list).length - before);
+  }
+
+  override int32s(list: number[] = []): number[] {
+    const before = list.length;
+    return this.counted(list, super.int32s(list).length - before);
+  }
+
+  private counted<Value>(value: Value, count = 1): Value {
+    if ((this.varintsLeft -= count) < 0) throw new Error('the message has too many fields');
+    return value;
   }
 }
 

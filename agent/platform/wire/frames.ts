@@ -169,7 +169,7 @@ export type Route = { readonly channel: number } | { readonly pid: number } | 'a
 /**
  * Decodes a message of a deputy or a shim that the agent checks and then forwards unchanged. Returns undefined
  * unless the payload is the canonical encoding of a message, which is the encoding that the C programs produce.
- * protobufjs and protobuf-c read some other encodings differently, such as an overlong number, so the receiver
+ * protobufjs and protobuf-c may read other encodings differently, such as an overlong number, so the receiver
  * could see another PID than the agent has checked.
  */
 function decodeUntrusted<Name extends keyof Outputs>(name: Name, payload: Buffer): Outputs[Name] | undefined {

@@ -19,7 +19,7 @@ export class RunClient {
 
   constructor(private readonly socket: Socket) {
     socket.on('error', () => socket.destroy());
-    socket.on('data', (data) => {
+    socket.on('data', (data: Buffer) => {
       appendChunk(this.parts, data);
       this.length += data.length;
       if (this.length > this.maxBufferedBytes) socket.destroy();

@@ -5,7 +5,7 @@
 // Covers: agent/cluster/rpc/member-certificate.ts agent/cluster/rpc/member-names.ts
 // Covers: agent/cluster/rpc/roster-entries.ts agent/cluster/membership/token-format.ts
 // Explores: agent/cluster/rpc/certificates.ts node_modules/asn1js/build/index.js
-// Explores: node_modules/@peculiar/asn1-schema/build/cjs/parser.js
+// Explores: node_modules/@peculiar/asn1-schema/build/parser.js
 import assert from 'node:assert/strict';
 import { createPublicKey, X509Certificate } from 'node:crypto';
 import { validateClaim } from '../../../agent/cluster/membership/authority';

@@ -1,5 +1,5 @@
 // Unit tests of the simulator's components, against results that can be computed by hand.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mulberry32 } from '../../helpers/random';
 import { NodeClock } from './machines/clock';
 import { exp, ln, normalQuantile, pow } from './exact-math';
@@ -12,8 +12,8 @@ import { fork } from './random';
 import { takeSample } from './agents/sampling';
 import { Outages } from './checks/outages';
 
-test('the queue returns events in time order, and simultaneous events in insertion order', () => {
-  fc.assert(
+test('the queue returns events in time order, and simultaneous events in insertion order', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 50 }), { maxLength: 300 }), (times) => {
       const queue = new EventQueue();
       times.forEach((time, index) => queue.push(time, 1, 0, index, undefined));

@@ -1,6 +1,6 @@
 // Tests Kerrighed-style capability sets (per-process permissions such as CAN_MIGRATE, unrelated to Linux
 // capabilities): inheritance at fork, legal changes, and the error messages for illegal changes.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   CAPABILITY_BITS,
   SUPPORTED,
@@ -62,8 +62,8 @@ test("uses the bit numbers of Kerrighed 3.x, followed by krg's own", () => {
   expect(SUPPORTED).toBe(0o51067);
 });
 
-test('converts a mask to names and back', () => {
-  fc.assert(fc.property(fc.nat(0o77777), (mask) => maskOf(namesIn(mask)) === mask));
+test('converts a mask to names and back', async () => {
+  await fc.assert(fc.property(fc.nat(0o77777), (mask) => maskOf(namesIn(mask)) === mask));
 });
 
 test('makes only CHANGE_KERRIGHED_CAP effective by default', () => {
@@ -82,8 +82,8 @@ test('krgcapset -d +CAN_MIGRATE in a shell makes its children migratable, not th
   expect(hasCapability(inheritAtFork(shell.value).effective, 'CAN_MIGRATE')).toBe(true);
 });
 
-test('inherits idempotently, so that grandchildren have the same sets as children', () => {
-  fc.assert(
+test('inherits idempotently, so that grandchildren have the same sets as children', async () => {
+  await fc.assert(
     fc.property(
       fc.record({
         effective: fc.nat(0o77777),
@@ -96,8 +96,8 @@ test('inherits idempotently, so that grandchildren have the same sets as childre
   );
 });
 
-test("gives a child legal sets if the parent's sets are legal", () => {
-  fc.assert(
+test("gives a child legal sets if the parent's sets are legal", async () => {
+  await fc.assert(
     fc.property(legalSets, (sets) => {
       const child = inheritAtFork(sets);
       expect(child.effective & ~child.permitted).toBe(0);
@@ -224,7 +224,7 @@ test('refuses all changes without CHANGE_KERRIGHED_CAP', () => {
   expect(describeChange(frozenSets, 'effective', '+CAN_MIGRATE')).toEqual(refusalLike('capabilities-locked'));
 });
 
-test('keeps legal sets legal and never enlarges the permitted set, for any change', () => {
+test('keeps legal sets legal and never enlarges the permitted set, for any change', async () => {
   const names = fc.subarray(Object.keys(CAPABILITY_BITS), { minLength: 1 }).map((list) => list.join(','));
   const spec = fc.oneof(
     fc.tuple(fc.constantFrom('+', '-', ''), names).map(([sign, list]) => sign + list),
@@ -236,7 +236,7 @@ test('keeps legal sets legal and never enlarges the permitted set, for any chang
     'inheritableEffective',
     'inheritablePermitted',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(legalSets, which, spec, (sets, set, text) => {
       const changed = applyChange(sets, set, text);
       if (!changed.ok) return expect(changed.error.message).toMatch(/^[^\n]+$/);

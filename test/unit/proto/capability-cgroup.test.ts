@@ -1,6 +1,6 @@
 // Tests how capability sets (permissions such as CAN_MIGRATE) are encoded in a cgroup name and decoded, both
 // for the process that owns the cgroup and for its descendants.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { defaultSets, hasCapability, inheritAtFork, type CapabilitySets } from '../../../proto/capabilities';
 import {
   decodeSets,
@@ -29,8 +29,8 @@ test('encodes the default sets', () => {
   expect(encodeSets(65_602, defaultSets(), false, 3)).toBe('e1.p51067.d1.i51067.l0@65602.3');
 });
 
-test('round-trips any sets through a valid file name', () => {
-  fc.assert(
+test('round-trips any sets through a valid file name', async () => {
+  await fc.assert(
     fc.property(
       anyPid,
       anySets,
@@ -49,8 +49,8 @@ test('round-trips any sets through a valid file name', () => {
   );
 });
 
-test('gives the owner the encoded sets, and descendants at any depth the inherited sets', () => {
-  fc.assert(
+test('gives the owner the encoded sets, and descendants at any depth the inherited sets', async () => {
+  await fc.assert(
     fc.property(anyPid, anyPid, anySets, fc.integer({ min: 1, max: 9 }), (owner, other, sets, depth) => {
       const name = encodeSets(owner, sets, false, 0);
       expect(effectiveSetsFor(name, owner)).toEqual(sets);
@@ -125,8 +125,8 @@ describe('the record of a restarted tree', () => {
     ];
   }
 
-  test('gives no process a permission that the process lacked', () => {
-    fc.assert(
+  test('gives no process a permission that the process lacked', async () => {
+    await fc.assert(
       fc.property(nameOf(ROOT), nameOf(CHILD), (rootName, childName) => {
         const processes = [
           { pid: ROOT, capabilities: rootName },
@@ -140,8 +140,8 @@ describe('the record of a restarted tree', () => {
     );
   });
 
-  test('is unchanged if all processes share one record', () => {
-    fc.assert(
+  test('is unchanged if all processes share one record', async () => {
+    await fc.assert(
       fc.property(nameOf(ROOT), (capabilities) => {
         expect(nameForRestart([ROOT, CHILD].map((pid) => ({ pid, capabilities })))).toBe(capabilities);
       }),

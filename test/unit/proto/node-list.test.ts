@@ -1,5 +1,5 @@
 // Tests the syntax of node lists such as "1,3-5,n7", and the error message for each kind of mistake.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseNode, parseNodeList } from '../../../proto/node-list';
 import { refusalLike } from '../../helpers/refusal-matchers';
 
@@ -89,8 +89,8 @@ test('abbreviates the list of nodes in the error message for a large cluster', (
   expect(unknown.ok ? '' : unknown.error.message).toMatch(/ 8 \(n8\) and 12 more\.$/);
 });
 
-test('returns either distinct nodes or a one-line error for any input', () => {
-  fc.assert(
+test('returns either distinct nodes or a one-line error for any input', async () => {
+  await fc.assert(
     fc.property(fc.oneof(fc.string(), fc.stringMatching(/^[0-9,n-]{0,12}$/)), (text) => {
       const list = parseNodeList(text, NODES);
       if (list.ok) {
@@ -103,12 +103,12 @@ test('returns either distinct nodes or a one-line error for any input', () => {
   );
 });
 
-test('parses any list of IDs and ranges into the expected nodes', () => {
+test('parses any list of IDs and ranges into the expected nodes', async () => {
   const many = Array.from({ length: 63 }, (_, index) => ({ id: index + 1, name: `n${index + 1}` }));
   const item = fc
     .tuple(fc.integer({ min: 1, max: 63 }), fc.integer({ min: 0, max: 62 }))
     .map(([low, width]) => [low, Math.min(63, low + width)] as const);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(item, { minLength: 1, maxLength: 8 }), (items) => {
       const text = items.map(([low, high]) => (low === high ? `${low}` : `${low}-${high}`)).join(',');
       const expected = new Set(

@@ -1,6 +1,6 @@
 // Tests node sets, the lists of nodes on which a process is allowed or forbidden to run: membership,
 // intersection, encoding, changes and formatting.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   decodeNodes,
   encodeNodes,
@@ -30,16 +30,16 @@ test.each<[NodeSets, boolean]>([
   [{ allow: [] }, false],
 ])('given %j, permits node 2: %s', (sets, isAllowed) => expect(mayRunOn(sets, 2)).toBe(isAllowed));
 
-test('permits a node for a process tree only if every process permits the node', () => {
-  fc.assert(
+test('permits a node for a process tree only if every process permits the node', async () => {
+  await fc.assert(
     fc.property(fc.array(anyNodeSets, { maxLength: 4 }), node, (sets, id) => {
       expect(mayRunOn(intersectNodeSets(sets), id)).toBe(sets.every((nodeSets) => mayRunOn(nodeSets, id)));
     }),
   );
 });
 
-test('round-trips any nonempty subset of the 255 nodes through at most 64 hex digits', () => {
-  fc.assert(
+test('round-trips any nonempty subset of the 255 nodes through at most 64 hex digits', async () => {
+  await fc.assert(
     fc.property(fc.uniqueArray(node, { minLength: 1 }), (nodes) => {
       expect(encodeNodes(nodes)).toMatch(/^[0-9a-f]{1,64}$/);
       expect(decodeNodes(encodeNodes(nodes))).toEqual([...nodes].sort((left, right) => left - right));

@@ -1,6 +1,6 @@
 // Tests the layout of cluster-wide PIDs. Each PID belongs to one home node, and the nodes' ranges do not
 // overlap. A process that started before krg can have an alias, a number that is never a valid PID.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   CLUSTER_SIZES,
   MIN_NODE,
@@ -58,16 +58,16 @@ test('gives node 1 the local PIDs 65600 to 98303 and the guest PIDs 98304 to 131
   expect(guestRange(1)).toEqual({ low: 98_304, high: 131_071 });
 });
 
-test('assigns a PID to the guest range of at most one node', () => {
-  fc.assert(
+test('assigns a PID to the guest range of at most one node', async () => {
+  await fc.assert(
     fc.property(anyNode, fc.integer({ min: 0, max: 65_535 }), anyNode, (node, local, other) => {
       expect(isGuestRangePid(node * 65_536 + local, other)).toBe(local >= 32_768 && node === other);
     }),
   );
 });
 
-test('derives the home node from every PID of a range', () => {
-  fc.assert(
+test('derives the home node from every PID of a range', async () => {
+  await fc.assert(
     fc.property(
       anyNode,
       fc.double({ min: 0, max: 1, noNaN: true }),
@@ -82,8 +82,8 @@ test('derives the home node from every PID of a range', () => {
   );
 });
 
-test('splits a PID into a home node and a local part without loss', () => {
-  fc.assert(
+test('splits a PID into a home node and a local part without loss', async () => {
+  await fc.assert(
     fc.property(anyPid, (pid) => {
       expect((homeNode(pid) ?? 0) * 65_536 + localPart(pid)).toBe(pid);
     }),
@@ -99,8 +99,8 @@ test.each([-1, 1.5, Number.NaN, 4_194_304, Infinity])('rejects %d as a PID', (pi
   expect(homeNode(pid)).toBeUndefined();
 });
 
-test('creates aliases above all PIDs, and parses them back', () => {
-  fc.assert(
+test('creates aliases above all PIDs, and parses them back', async () => {
+  await fc.assert(
     fc.property(anyNode, anyPid, (node, pid) => {
       const aliasPid = alias(node, pid);
       expect(aliasPid).toBeGreaterThanOrEqual(pidMax());
@@ -111,8 +111,8 @@ test('creates aliases above all PIDs, and parses them back', () => {
   );
 });
 
-test('does not parse a plain PID, a fraction or an out-of-range number as an alias', () => {
-  fc.assert(fc.property(anyPid, (pid) => parseAlias(pid) === undefined));
+test('does not parse a plain PID, a fraction or an out-of-range number as an alias', async () => {
+  await fc.assert(fc.property(anyPid, (pid) => parseAlias(pid) === undefined));
   expect([4_194_304.5, 256 * 2 ** 22, -1, Number.NaN].map(parseAlias)).toEqual([
     undefined,
     undefined,

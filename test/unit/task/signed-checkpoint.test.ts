@@ -1,6 +1,6 @@
 // Tests the signed checkpoints of tasks (JavaScript programs that migrate without CRIU), including damaged
 // and forged checkpoints and checkpoints from other versions.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   HEADER_BYTES,
   deriveKey,
@@ -155,8 +155,8 @@ function shapeOf(value: unknown, visited = new Map<object, number>()): unknown {
   return [name, Object.entries(value).map(([key, inner]) => [key, shapeOf(inner, visited)])];
 }
 
-test('round-trips any state, including shared references and cycles', () => {
-  fc.assert(
+test('round-trips any state, including shared references and cycles', async () => {
+  await fc.assert(
     fc.property(
       fc.array(anyState, { minLength: 1, maxLength: 6 }),
       fc.array(fc.tuple(fc.nat(), fc.nat()), shortLength),

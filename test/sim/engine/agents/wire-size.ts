@@ -15,7 +15,7 @@ export const FRAMING_BYTES = 5 + 9 + 22 + 52 + 26;
  * encoder.
  */
 const ROW_BYTES = 22;
-const ENTRY_BYTES = 43;
+const ENTRY_BYTES = 39;
 const UPDATE_BYTES = 36;
 
 /** Size of a gossip message to node `to`. The report about the receiver itself is not sent. */

@@ -102,7 +102,7 @@ test.each([
   ],
   [
     ['scheduler', 'show', 'policy=none'],
-    "krgadm: too many arguments for 'show'. Expected 0 arguments but got 1; see krgadm scheduler show --help\n",
+    "krgadm: too many arguments for 'show'. Expected 0 arguments but got 1: policy=none; see krgadm scheduler show --help\n",
   ],
   [['why', 'init'], expect.stringMatching(refusalStderr('krgadm', 'invalid-pid', '"init"')) as string],
 ])('rejects %j without calling the agent', async (argv, err) => {

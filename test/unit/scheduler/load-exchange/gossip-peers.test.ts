@@ -1,5 +1,5 @@
 // Tests the random choice of the peers with which a node exchanges load reports (gossip).
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { choosePeers, pickDistinct } from '../../../../scheduler/load-exchange/gossip-peers';
 import type { MemberStatus } from '../../../../agent/cluster/swim/messages';
 import { mulberry32 } from '../../../helpers/random';
@@ -7,8 +7,8 @@ import { mulberry32 } from '../../../helpers/random';
 const members = (statuses: readonly MemberStatus[]): Map<number, MemberStatus> =>
   new Map(statuses.map((status, index) => [index + 2, status]));
 
-test('picks distinct items from the list, and no more than the list contains', () => {
-  fc.assert(
+test('picks distinct items from the list, and no more than the list contains', async () => {
+  await fc.assert(
     fc.property(fc.uniqueArray(fc.integer()), fc.nat(12), fc.integer(), (items, count, seed) => {
       const picked = pickDistinct(items, count, mulberry32(seed));
       expect(picked).toHaveLength(Math.min(count, items.length));

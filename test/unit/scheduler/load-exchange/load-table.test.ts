@@ -1,7 +1,7 @@
 // Tests the load table, in which each node keeps the latest load reports that it has received by gossip. The
 // newest report wins regardless of message order, reports carry an age instead of a timestamp, and the table
 // and the messages have bounded sizes.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   mergeLoadTable,
   selectEntries,
@@ -45,8 +45,8 @@ const arbitraryEntries = fc.array(
   { maxLength: 20 },
 );
 
-test('gives the same table regardless of order, batching and duplicates', () => {
-  fc.assert(
+test('gives the same table regardless of order, batching and duplicates', async () => {
+  await fc.assert(
     fc.property(arbitraryEntries, arbitraryEntries, (first, second) => {
       const once = merge(merge(new Map(), first), second);
       expect(sorted(merge(merge(new Map(), second), first))).toEqual(sorted(once));
@@ -170,8 +170,8 @@ function referenceMerge(entries: readonly WireEntry[], now: number, size: number
     .map(({ nodeId, bootEpoch, seq, ageMs }) => [nodeId, bootEpoch, seq, now - ageMs]);
 }
 
-test('matches the reference merge in content and order', () => {
-  fc.assert(
+test('matches the reference merge in content and order', async () => {
+  await fc.assert(
     fc.property(arbitraryEntries, fc.integer({ min: 1, max: 6 }), (entries, tableSize) => {
       const loadTable = merge(new Map(), entries, NOW, { ...DEFAULT_GOSSIP, tableSize });
       expect(
@@ -190,7 +190,7 @@ test('matches the reference merge in content and order', () => {
   );
 });
 
-test('underestimates the age of a report by at most the network transit time, on any route', () => {
+test('underestimates the age of a report by at most the network transit time, on any route', async () => {
   const hop = fc.record({
     from: fc.nat(5),
     to: fc.nat(5),
@@ -198,7 +198,7 @@ test('underestimates the age of a report by at most the network transit time, on
     pauseMs: fc.nat(300),
     samples: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(hop, { maxLength: 60 }), (hops) => {
       const clocks = [0, 7_000, 100, 90_000, 3, 500]; // Clock offset of each node; all differ.
       const clock = (node: number, now: number): number => now + (clocks[node] ?? 0);

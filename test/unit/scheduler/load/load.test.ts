@@ -1,6 +1,6 @@
 // Tests the scheduler's load arithmetic: the smoothing filters, the stretch (the wall time that one second of
 // work takes on a node) and a process's demand in runnable threads.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   demandOf,
   fairShare,
@@ -42,8 +42,8 @@ test('processLoad closes 3/8 of the gap in both directions', () => {
   expect(processLoad(1, 0)).toBe(0.625);
 });
 
-test('keeps meanLoad at or below the sample, and upperLoad at or above the sample', () => {
-  fc.assert(
+test('keeps meanLoad at or below the sample, and upperLoad at or above the sample', async () => {
+  await fc.assert(
     fc.property(fc.array(aLoad, { maxLength: 50 }), (samples) => {
       let mean = 0;
       let upper = 0;
@@ -89,8 +89,8 @@ test.each([
   expect(stretch(runnable, { cpus, speed })).toBe(expected);
 });
 
-test('the stretch never falls with more load, and never rises with more CPUs or speed', () => {
-  fc.assert(
+test('the stretch never falls with more load, and never rises with more CPUs or speed', async () => {
+  await fc.assert(
     fc.property(aLoad, aLoad, aCapacity, (less, more, capacity) => {
       expect(stretch(less + more, capacity)).toBeGreaterThanOrEqual(stretch(less, capacity));
       expect(stretch(less, { ...capacity, speed: capacity.speed * 2 })).toBeLessThanOrEqual(

@@ -1,6 +1,6 @@
 // Tests the estimate of a migration's cost, and the moving averages of bandwidth and fixed downtime from
 // which the estimate is computed.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   DEFAULT_FIXED_COST_MS,
   MIN_SAMPLE_BYTES,
@@ -21,8 +21,8 @@ test.each([
   expect(updateBandwidth(old, bytes, ms)).toBe(expected);
 });
 
-test('keeps the bandwidth estimate between the old estimate and the measurement', () => {
-  fc.assert(
+test('keeps the bandwidth estimate between the old estimate and the measurement', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 2 ** 40 }),
       fc.integer({ min: MIN_SAMPLE_BYTES, max: 2 ** 40 }),

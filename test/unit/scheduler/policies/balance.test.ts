@@ -1,7 +1,7 @@
 // Tests the default scheduling policy, `balance`: which process migrates, to which node, and the reason
 // given. The policy expects a process to need as much CPU time again as it has already used, and migrates the
 // process that would save the most time. See docs/design/scheduler.md.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
 import type { MigrationChoice } from '../../../../scheduler/policies/policy';
 import { DEFAULT_POLICY, type PolicyConfig } from '../../../../scheduler/config/config';
@@ -222,8 +222,8 @@ const aCapacity = fc.record({
 });
 const aCount = fc.integer({ min: 0, max: 24 });
 
-test('never migrates a process straight back, for any pair of nodes', () => {
-  fc.assert(
+test('never migrates a process straight back, for any pair of nodes', async () => {
+  await fc.assert(
     fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
       const view = aView(busyProcesses(n, source.cpus), [peerEntry(2, m, destination)], {
         node: aNode({ ...source, runnable: n }),
@@ -238,8 +238,8 @@ test('never migrates a process straight back, for any pair of nodes', () => {
   );
 });
 
-test('migrates a process only to a node where it runs faster', () => {
-  fc.assert(
+test('migrates a process only to a node where it runs faster', async () => {
+  await fc.assert(
     fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
       const view = aView(busyProcesses(n, source.cpus), [peerEntry(2, m, destination)], {
         node: aNode({ ...source, runnable: n }),
@@ -253,8 +253,8 @@ test('migrates a process only to a node where it runs faster', () => {
   );
 });
 
-test('sends the target a load limit equal to the break-even point of the migration', () => {
-  fc.assert(
+test('sends the target a load limit equal to the break-even point of the migration', async () => {
+  await fc.assert(
     fc.property(aCapacity, aCapacity, aCount, (source, destination, n) => {
       const node = aNode({ ...source, runnable: n });
       const withTarget = (runnable: number): MigrationChoice =>

@@ -1,6 +1,6 @@
 // Tests the `mosix` scheduling policy, in which an overloaded node migrates its second busiest process: when
 // a migration happens, to which node, and the reason given. See docs/design/scheduler.md.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import type { MigrationChoice } from '../../../../scheduler/policies/policy';
 import { chooseMigration } from '../../../../scheduler/policies/mosix';
@@ -126,8 +126,8 @@ const aCapacity = fc.record({
 });
 const aCount = fc.integer({ min: 0, max: 24 });
 
-test('never migrates a process straight back, for any pair of nodes', () => {
-  fc.assert(
+test('never migrates a process straight back, for any pair of nodes', async () => {
+  await fc.assert(
     fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
       const view = aView(processes(n, source.cpus), [anEntry(2, { ...destination, upperRunnable: m })], {
         node: aNode({ ...source, runnable: n }),
@@ -146,8 +146,8 @@ test('never migrates a process straight back, for any pair of nodes', () => {
   );
 });
 
-test('migrates a process only to a node where it runs faster', () => {
-  fc.assert(
+test('migrates a process only to a node where it runs faster', async () => {
+  await fc.assert(
     fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
       const view = aView(processes(n, source.cpus), [anEntry(2, { ...destination, upperRunnable: m })], {
         node: aNode({ ...source, runnable: n }),
@@ -161,8 +161,8 @@ test('migrates a process only to a node where it runs faster', () => {
   );
 });
 
-test('sends the target a load limit equal to the break-even point of the migration', () => {
-  fc.assert(
+test('sends the target a load limit equal to the break-even point of the migration', async () => {
+  await fc.assert(
     fc.property(aCapacity, aCapacity, aCount, (source, destination, n) => {
       const node = aNode({ ...source, runnable: n });
       const withTarget = (upperRunnable: number): MigrationChoice =>

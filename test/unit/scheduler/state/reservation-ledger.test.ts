@@ -1,6 +1,6 @@
 // Tests the ledger of capacity that a node has reserved for incoming processes. Each process counts as load
 // exactly once: in the ledger from the grant onward, and in the load samples after the process has arrived.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   EMPTY_LEDGER,
   withArrived,
@@ -76,8 +76,8 @@ const operations = fc.array(
   { maxLength: 60 },
 );
 
-test('keeps every grant consumed, expired or still reserved, and the reserved load non-negative', () => {
-  fc.assert(
+test('keeps every grant consumed, expired or still reserved, and the reserved load non-negative', async () => {
+  await fc.assert(
     fc.property(operations, (sequence) => {
       let ledger = EMPTY_LEDGER;
       sequence.forEach(({ kind, pid }, index) => {

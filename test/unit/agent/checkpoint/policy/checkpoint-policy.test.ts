@@ -1,6 +1,6 @@
 // Tests the policy for periodic checkpoints: the interval, the backoff, the choice of the next job, and the
 // length of incremental chains.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   meanTimeBetweenFailuresMs,
   checkpointIntervalMs,
@@ -45,9 +45,9 @@ const jobOf = (uid: number, dueMs: number): { record: { uid: number }; plan: Che
   plan: { dueMs, failures: 0 },
 });
 
-test('picks the most overdue job, and no job that is not yet due', () => {
+test('picks the most overdue job, and no job that is not yet due', async () => {
   const times = fc.array(fc.integer({ min: 0, max: 100 }));
-  fc.assert(
+  await fc.assert(
     fc.property(times, fc.nat(100), (dueTimes, now) => {
       const jobs = dueTimes.map((dueMs) => jobOf(1, dueMs));
       const next = pickNextJob(jobs, now, new Map())?.plan.dueMs;

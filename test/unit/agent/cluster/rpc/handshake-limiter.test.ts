@@ -24,7 +24,7 @@ test('closes a socket when a new connection comes from the same address and port
   expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true, false]);
 });
 
-// On Node.js 20.19, an accepted socket has no error listener, like the plain socket here.
+// Node.js does not promise an error listener on an accepted socket, and the plain socket here has none.
 test('survives an error on an accepted socket that no handler has taken', () => {
   const socket = Object.assign(new Socket(), { _parent: new Socket() });
   createTlsServer({}).emit('secureConnection', socket);

@@ -1,6 +1,6 @@
 // Fixtures for the tests of the SWIM failure detector: member updates, and a driver for a single detector.
 // The fixtures have defaults, so a test specifies only the values that matter to that test.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DEFAULT_MEMBERSHIP, type MembershipConfig } from '../../../../../agent/cluster/swim/config';
 import type {
   MembershipEffect,

@@ -1,6 +1,6 @@
 // Tests the member table of the SWIM failure detector. The table is an immutable map from node ID to the
 // latest update, and shares unchanged chunks with the table from which it was derived.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   allMembers,
   createMemberBase,
@@ -23,8 +23,8 @@ const updates = fc.array(
   { maxLength: 60 },
 );
 
-test('holds the same entries as a Map after any sequence of updates', () => {
-  fc.assert(
+test('holds the same entries as a Map after any sequence of updates', async () => {
+  await fc.assert(
     fc.property(updates, updates, (first, later) => {
       const table = later.reduce<MemberTable>(
         (current, update) => deepFreeze(withMember(current, update)),

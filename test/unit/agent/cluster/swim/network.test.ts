@@ -1,7 +1,7 @@
 // Tests several SWIM failure detectors on a simulated network with packet loss, delays, partitions and
 // stalled nodes. All nodes must detect a crash, no live node may be declared dead without cause, and a
 // returning node must be seen as alive again. All times are virtual.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
 import { Network } from './network';
 
@@ -223,13 +223,13 @@ const FAULTS: Readonly<
   },
 };
 
-test('converges on the true membership after any sequence of faults', () => {
+test('converges on the true membership after any sequence of faults', async () => {
   const fault = fc.record({
     kind: fc.constantFrom(...Object.keys(FAULTS)),
     node: fc.integer({ min: 1, max: 5 }),
     forMs: fc.integer({ min: 10, max: 4_000 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 1e6 }), fc.array(fault, { maxLength: 12 }), (seed, faults) => {
       const network = settledNetwork({ size: 5, seed, loss: 0.02 });
       faults.forEach(({ kind, node, forMs }, index) => {

@@ -1,6 +1,6 @@
 // Tests the precedence of SWIM updates about one node. Every node must use the same total order: by epoch
 // (the agent's start), then by incarnation number, then by status (alive < suspect < dead < left).
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
 import { comparePrecedence, isValidUpdate } from '../../../../../agent/cluster/swim/precedence';
 import { anUpdate, arbitraryUpdate, statuses } from './fixtures';
@@ -8,8 +8,8 @@ import { anUpdate, arbitraryUpdate, statuses } from './fixtures';
 const describeUpdate = ({ status, incarnation, bootEpoch }: MemberUpdate): string =>
   `${bootEpoch}.${incarnation} ${status}`;
 
-test('is antisymmetric, and ties only for equivalent updates', () => {
-  fc.assert(
+test('is antisymmetric, and ties only for equivalent updates', async () => {
+  await fc.assert(
     fc.property(arbitraryUpdate, arbitraryUpdate, (left, right) => {
       expect(Math.sign(comparePrecedence(left, right))).toBe(-Math.sign(comparePrecedence(right, left)) + 0);
       expect(comparePrecedence(left, right) === 0).toBe(describeUpdate(left) === describeUpdate(right));
@@ -17,8 +17,8 @@ test('is antisymmetric, and ties only for equivalent updates', () => {
   );
 });
 
-test('is transitive', () => {
-  fc.assert(
+test('is transitive', async () => {
+  await fc.assert(
     fc.property(arbitraryUpdate, arbitraryUpdate, arbitraryUpdate, (a, b, c) => {
       if (comparePrecedence(a, b) >= 0 && comparePrecedence(b, c) >= 0)
         expect(comparePrecedence(a, c)).toBeGreaterThanOrEqual(0);

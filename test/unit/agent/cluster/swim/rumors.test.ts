@@ -1,6 +1,6 @@
 // Tests the SWIM queue of rumors (membership updates that piggyback on other messages). The queue is bounded,
 // sends the least transmitted rumors first, and transmits each rumor a limited number of times.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
 import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
 import { takeRumors, enqueueRumor, type Rumor } from '../../../../../agent/cluster/swim/rumors';
@@ -12,8 +12,8 @@ const queueOf = (updates: readonly MemberUpdate[]): readonly Rumor[] =>
 const makeUpdates = (count: number): MemberUpdate[] =>
   Array.from({ length: count }, (_, index) => anUpdate(index + 2));
 
-test('transmits every rumor exactly as often as the limit specifies, for any queue length', () => {
-  fc.assert(
+test('transmits every rumor exactly as often as the limit specifies, for any queue length', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 20 }),
       fc.integer({ min: 1, max: 9 }),

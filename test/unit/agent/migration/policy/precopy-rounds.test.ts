@@ -1,5 +1,5 @@
 // Tests the decision after each pre-copy round: run another round, start the final dump, or abandon pre-copy.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MAX_PRECOPY_MS } from '../../../../../agent/migration/policy/transfer-mode';
 import {
   dirtyRate,
@@ -61,8 +61,8 @@ const arbitraryRounds = fc.array(fc.record({ bytes: fc.nat(), intervalMs: fc.nat
   maxLength: 2 * MAX_ROUNDS,
 });
 
-test('limits the rounds, and dumps only if the last round is small or at most half the first round', () => {
-  fc.assert(
+test('limits the rounds, and dumps only if the last round is small or at most half the first round', async () => {
+  await fc.assert(
     fc.property(arbitraryRounds, fc.integer({ min: 1 }), (completed, bandwidthBytesPerS) => {
       const next = decideNextRound(completed, { ...INPUT, bandwidthBytesPerS });
       const [first, last] = [completed[0]?.bytes ?? 0, completed.at(-1)?.bytes ?? 0];

@@ -1,6 +1,6 @@
 // Tests the choice of the memory transfer mode (copy, pre-copy or post-copy), and the explanation that the
 // user sees.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MIGRATION_MODES, REQUESTED_MODES } from '../../../../../proto';
 import { formatRefusal } from '../../../../../proto/errors';
 import {
@@ -154,8 +154,8 @@ const arbitraryInputs = fc.record({
   }),
 });
 
-test('chooses only available modes, and refuses only an explicitly requested mode', () => {
-  fc.assert(
+test('chooses only available modes, and refuses only an explicitly requested mode', async () => {
+  await fc.assert(
     fc.property(arbitraryInputs, (input) => {
       const choice = chooseMode(input);
       if (!choice.ok) {
@@ -175,8 +175,8 @@ test('chooses only available modes, and refuses only an explicitly requested mod
   );
 });
 
-test('uses the requested mode, except post-copy for a tree without eligible memory', () => {
-  fc.assert(
+test('uses the requested mode, except post-copy for a tree without eligible memory', async () => {
+  await fc.assert(
     fc.property(arbitraryInputs, fc.constantFrom(...MIGRATION_MODES), (input, wanted) => {
       const choice = chooseMode({ ...input, wanted });
       return !choice.ok || choice.value.mode === wanted || (wanted === 'postcopy' && input.lazyBytes === 0);
@@ -184,8 +184,8 @@ test('uses the requested mode, except post-copy for a tree without eligible memo
   );
 });
 
-test('honors postcopy = "never" unless the request or the configured mode is postcopy', () => {
-  fc.assert(
+test('honors postcopy = "never" unless the request or the configured mode is postcopy', async () => {
+  await fc.assert(
     fc.property(arbitraryInputs, (input) => {
       const policy = { ...input.policy, postcopy: 'never' as const };
       const choice = chooseMode({ ...input, policy });
@@ -199,8 +199,8 @@ test('honors postcopy = "never" unless the request or the configured mode is pos
   );
 });
 
-test('chooses copy for any tree that can be sent within copyWithinMs, regardless of the dirty rate', () => {
-  fc.assert(
+test('chooses copy for any tree that can be sent within copyWithinMs, regardless of the dirty rate', async () => {
+  await fc.assert(
     fc.property(arbitraryInputs, fc.double({ min: 0, max: 1, noNaN: true }), (input, fraction) => {
       const auto = {
         ...input,
@@ -219,8 +219,8 @@ test('chooses copy for any tree that can be sent within copyWithinMs, regardless
   );
 });
 
-test('predicts finite downtimes that are never below the base downtime or that of post-copy', () => {
-  fc.assert(
+test('predicts finite downtimes that are never below the base downtime or that of post-copy', async () => {
+  await fc.assert(
     fc.property(arbitraryInputs, (input) => {
       const downtimes = predictDowntimes(input);
       const minMs = downtimes.postcopy ?? BASE_DOWNTIME_MS;
@@ -229,8 +229,8 @@ test('predicts finite downtimes that are never below the base downtime or that o
   );
 });
 
-test('gives a one-line reason without a final period that lists the expected downtimes', () => {
-  fc.assert(
+test('gives a one-line reason without a final period that lists the expected downtimes', async () => {
+  await fc.assert(
     fc.property(arbitraryInputs, (input) => {
       const choice = chooseMode(input);
       const text = choice.ok ? choice.value.reason : formatRefusal(choice.error);
@@ -241,8 +241,8 @@ test('gives a one-line reason without a final period that lists the expected dow
   );
 });
 
-test('never expects pre-copy to converge at a higher dirty rate if it diverges at a lower rate', () => {
-  fc.assert(
+test('never expects pre-copy to converge at a higher dirty rate if it diverges at a lower rate', async () => {
+  await fc.assert(
     fc.property(fc.nat(), fc.nat(), fc.integer({ min: 1 }), (first, second, bandwidthBytesPerS) => {
       const [slow, fast] = [Math.min(first, second), Math.max(first, second)].map((dirtyBytesPerS) =>
         precopyConverges({ dirtyBytesPerS, bandwidthBytesPerS }),

@@ -55,5 +55,5 @@ test('keeps no large buffer for a small rest of the output', () => {
   const { output } = createOutput(true);
   output.append(Buffer.alloc(1 << 20));
   output.release((1 << 20) - 1);
-  expect(output['buffered'][0]?.buffer.byteLength).toBeLessThan(1 << 16);
+  expect(output['buffered'][0]?.buffer.byteLength).toBeLessThan(2 * Buffer.poolSize);
 });

@@ -1,5 +1,5 @@
 // Tests how the agent keeps the PID cursor (the kernel's `ns_last_pid`) within the PID range of its node.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   decideCursor,
   hasPerNamespacePidMax,
@@ -38,8 +38,8 @@ test('polls once per second when idle, and sooner when PIDs are allocated faster
   });
 });
 
-test('stays within the range if the fork rate at most quadruples between polls', () => {
-  fc.assert(
+test('stays within the range if the fork rate at most quadruples between polls', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.double({ min: 0.25, max: 3.9, noNaN: true }), { minLength: 1, maxLength: 60 }),
       fc.double({ min: 0.1, max: 16, noNaN: true }),
@@ -71,7 +71,7 @@ test('stays within the range if the fork rate at most quadruples between polls',
   );
 });
 
-test('uses the largest subrange without reserved PIDs, unless that subrange is too small', () => {
+test('uses the largest subrange without reserved PIDs, unless that subrange is too small', async () => {
   const smallRange = { low: 100, high: 199 };
   expect(largestFreeRange(smallRange, [])).toEqual(smallRange);
   expect(largestFreeRange(smallRange, [120, 7, 500])).toEqual({ low: 121, high: 199 });
@@ -83,7 +83,7 @@ test('uses the largest subrange without reserved PIDs, unless that subrange is t
       Array.from({ length: 100 }, (_, index) => 100 + index),
     ),
   ).toEqual(smallRange);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 90, max: 210 }), { maxLength: 5 }), (reservedPids) => {
       const freeRange = largestFreeRange(smallRange, reservedPids);
       expect(reservedPids.some((pid) => pid >= freeRange.low && pid <= freeRange.high)).toBe(false);

@@ -107,16 +107,16 @@ test("accepts only frames about a deputy's own process and channels, because the
     expect(isAccepted(type, ...signal(0x10042))).toBe(false);
 });
 
-test('rejects an encoding in which the agent and the C programs would read different PIDs', () => {
+test('rejects an encoding in which the agent and the C programs could read different PIDs', () => {
   const rest = { sequence: 1, signal: 9, code: 0, senderPid: 0, senderUid: 0, value: { low: 0, high: 0 } };
-  // protobufjs assumes that a number of more than five bytes has ten, and so skips the two fields with PID 2.
+  // A decoder that misjudges the length of the number skips the two fields with PID 1, as protobufjs 7 did.
   const overlongSequence = [0x10, 0x81, 0x80, 0x80, 0x80, 0x80, 0];
-  const smuggled = Buffer.from([...overlongSequence, 0x08, 2, 0x08, 2]);
-  const payload = Buffer.concat([encodeControl('RelayedSignal', { pid: 1, ...rest }), smuggled]);
+  const smuggled = Buffer.from([...overlongSequence, 0x08, 1, 0x08, 1]);
+  const payload = Buffer.concat([encodeControl('RelayedSignal', { pid: 2, ...rest }), smuggled]);
   expect(decodeControl('RelayedSignal', payload).pid).toBe(1);
   const [frame] = new FrameReader().push(encodeFrame(FRAME.signal, payload));
   expect(isAllowedFromDeputy(frame as ReceivedFrame, 1, () => true)).toBe(false);
-  const exit = Buffer.concat([encodeControl('ProcessStatus', { pid: 1, waitStatus: 0 }), smuggled]);
+  const exit = Buffer.concat([encodeControl('ProcessStatus', { pid: 2, waitStatus: 0 }), smuggled]);
   expect(isAllowedFromShim({ type: FRAME.exit, payload: exit }, [1])).toBe(false);
 });
 

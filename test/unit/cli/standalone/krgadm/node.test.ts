@@ -90,7 +90,7 @@ test.each([
     ['stay', '1', '2'],
     2,
     '',
-    "mosctl: too many arguments for 'stay'. Expected 1 argument but got 2; see mosctl stay --help\n",
+    "mosctl: too many arguments for 'stay'. Expected 1 argument but got 2: 1, 2; see mosctl stay --help\n",
   ],
   [['setspeed'], 2, '', "mosctl: missing required argument 'speed'; see mosctl setspeed --help\n"],
   [['getyard'], 2, '', "mosctl: unknown command 'getyard'; see mosctl --help\n"],

@@ -1,6 +1,6 @@
 // Tests the frames that mosmon, the terminal load monitor, renders: a bar chart with one bar per node. A
 // guest is a process that started on another node.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { renderFrame } from '../../../../../cli/standalone/mosmon/frame';
 import type { Tone } from '../../../../../cli/standalone/mosmon/line';
 import { withNodeDetail, withLogEntries } from '../../../../../cli/standalone/mosmon/state';
@@ -274,7 +274,7 @@ test('shows the whole help at 80x24, and scrolls the help on a smaller terminal'
   ]);
 });
 
-test('renders exactly the terminal height, with no overlong lines or control characters', () => {
+test('renders exactly the terminal height, with no overlong lines or control characters', async () => {
   const node = fc.record({
     id: fc.integer({ min: 1, max: 200 }),
     name: fc.string({ maxLength: 20 }),
@@ -312,7 +312,7 @@ test('renders exactly the terminal height, with no overlong lines or control cha
     rows: fc.integer({ min: 1, max: 60 }),
     columns: fc.integer({ min: 1, max: 220 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(node, { maxLength: 210 }),
       view,
