@@ -47,7 +47,7 @@ export function sortProcesses(
   keys: readonly SortKey[],
   names: NameResolver,
 ): Process[] {
-  return [...processes].sort((left, right) => {
+  return processes.toSorted((left, right) => {
     for (const { column, descending } of keys) {
       const order = compare(column.sortValue(left, names), column.sortValue(right, names));
       if (order !== 0) return descending ? -order : order;

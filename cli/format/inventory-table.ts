@@ -55,7 +55,7 @@ export function userMismatchWarnings(
   nodeName: (id: number) => string,
 ): string[] {
   const nodesOf = new Map<number, Map<string, string[]>>();
-  for (const { node, users } of [...inventories].sort((a, b) => a.node - b.node))
+  for (const { node, users } of inventories.toSorted((a, b) => a.node - b.node))
     for (const { uid, name } of users) {
       const names = nodesOf.get(uid) ?? new Map<string, string[]>();
       nodesOf.set(uid, names.set(name, [...(names.get(name) ?? []), nodeName(node)]));

@@ -91,7 +91,7 @@ export function hidesLoad({ admission, load, memFreeBytes, memTotalBytes }: Node
 }
 
 function byId(nodes: readonly NodeStatus[]): NodeStatus[] {
-  return [...nodes].sort((a, b) => a.id - b.id);
+  return nodes.toSorted((a, b) => a.id - b.id);
 }
 
 function cells(node: NodeStatus): string[] {

@@ -72,7 +72,7 @@ export class ClusterView {
    */
   snapshot(requestedKinds: readonly string[], reader: Reader): Promise<Buffer> {
     const kinds = permittedKinds(reader, requestedKinds);
-    const shareKey = `${includesPrivateFiles(kinds) ? `${reader.uid}:${reader.gid}` : 'all'} ${[...kinds].sort().join(',')}`;
+    const shareKey = `${includesPrivateFiles(kinds) ? `${reader.uid}:${reader.gid}` : 'all'} ${kinds.toSorted().join(',')}`;
     if (this.queuedSnapshot?.kinds === shareKey) return this.queuedSnapshot.pendingView;
     const pendingView = this.currentSnapshot.then(() => {
       this.queuedSnapshot = undefined;
@@ -193,7 +193,7 @@ export class ClusterView {
   }
 
   private receiverFor({ id, isUntrusted }: ClusterNode, kinds: readonly string[]): RowDeltaDecoder {
-    const kindsKey = [...kinds].sort().join(',');
+    const kindsKey = kinds.toSorted().join(',');
     const receiversByNode = this.receiversByKinds.get(kindsKey) ?? new Map<number, RowDeltaDecoder>();
     this.receiversByKinds.delete(kindsKey);
     this.receiversByKinds.set(kindsKey, receiversByNode);

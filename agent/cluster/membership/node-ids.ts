@@ -28,7 +28,7 @@ export function chooseNodeId(usage: IdUsage, nowMs: number): { id: number; tenur
   const { members, removals, lastId, maxId, hasMoved } = usage;
   if (lastId < maxId) return { id: lastId + 1, tenure: hasMoved ? nowMs : 0 };
   const id = [
-    ...[...removals].sort((left, right) => left.removedMs - right.removedMs).map(({ node }) => node),
+    ...removals.toSorted((left, right) => left.removedMs - right.removedMs).map(({ node }) => node),
     ...Array.from({ length: maxId - 1 }, (_, index) => index + 2),
   ].find((candidate) => !members.some((member) => member.id === candidate));
   if (id === undefined) return undefined;

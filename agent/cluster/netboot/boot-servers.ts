@@ -65,9 +65,9 @@ export class BootServers {
     private readonly prepare: () => Promise<BootSetup>,
     private readonly onError: (failureReason: string) => void,
   ) {
-    let firstAttempt: () => void = () => undefined;
-    this.firstAttempt = new Promise((resolve) => (firstAttempt = resolve));
-    this.done = this.run(firstAttempt);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.firstAttempt = promise;
+    this.done = this.run(resolve);
   }
 
   private async run(onAttempted: () => void): Promise<void> {

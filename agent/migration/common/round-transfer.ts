@@ -38,8 +38,7 @@ export async function sendRound(
   directory: string,
   round: number,
 ): Promise<Refusal | undefined> {
-  let reply: (outcome: Refusal | undefined) => void = () => undefined;
-  const answered = new Promise<Refusal | undefined>((resolve) => (reply = resolve));
+  const { promise: answered, resolve: reply } = Promise.withResolvers<Refusal | undefined>();
   const stream = peers
     .client(target)
     .transfer(

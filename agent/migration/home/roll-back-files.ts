@@ -16,7 +16,7 @@ export async function rollBackFiles(
   rollBack: (server: number, request: Rollback) => Promise<RollbackResult>,
 ): Promise<string | undefined> {
   const servers = savepoints.map(({ server }) => server);
-  const newestFirst = new Set([...servers].reverse());
+  const newestFirst = new Set(servers.toReversed());
   // A single server checks all files anyway before it changes any.
   for (const isDryRun of newestFirst.size > 1 ? [true, false] : [false]) {
     const forecasts: Uint8Array[] = [];

@@ -68,7 +68,7 @@ function accessFor(use: string): ExportedPath['access'] {
 }
 
 function ancestorsFirst(exports: readonly ExportedPath[]): ExportedPath[] {
-  return [...exports].sort((left, right) => left.path.length - right.path.length);
+  return exports.toSorted((left, right) => left.path.length - right.path.length);
 }
 
 /** Concatenates two lists of exports, without duplicates. */

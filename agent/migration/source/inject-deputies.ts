@@ -117,7 +117,7 @@ export async function injectDeputies(
 ): Promise<InjectFailure | undefined> {
   let failure: InjectFailure | undefined;
   if (frozen.isFrozenExternally(tree)) frozen.relocateFreezer(tree);
-  for (const process of [...tree.record.processes].reverse())
+  for (const process of tree.record.processes.toReversed())
     failure =
       (await injectDeputy(agent, frozen, tree, process, needsMemoryHolder && process.isLazy)) ?? failure;
   return failure;

@@ -58,9 +58,7 @@ export function withFileLocks(image: Buffer, shouldKeep: LockFilter, added: read
   );
   // Among the added locks, whole-file (FLOCK) locks come first. If an open file holds both a FLOCK lock and
   // range locks, krg-homefs hands the open file over only to the FLOCK request (incoming-locks.c).
-  const order = [...added].sort(
-    (one, other) => Number(other.kind === 'FLOCK') - Number(one.kind === 'FLOCK'),
-  );
+  const order = added.toSorted((one, other) => Number(other.kind === 'FLOCK') - Number(one.kind === 'FLOCK'));
   return imageOf(image, [
     ...retained,
     ...order.map((lock) => ({ message: encodeLock(lock), raw: Buffer.alloc(0) })),

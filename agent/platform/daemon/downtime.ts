@@ -23,8 +23,8 @@ export function expectDowntime(pid: number): void {
   if (downtimes.has(pid)) return;
   if (!hasDowntime()) collectGarbage('minor');
   const timer = setTimeout(() => endDowntime(pid), MAX_POSTPONEMENT_MS).unref();
-  let end = (): void => undefined;
-  const ended = new Promise<void>((resolve) => (end = resolve)).then(() => clearTimeout(timer));
+  const { promise, resolve: end } = Promise.withResolvers<void>();
+  const ended = promise.then(() => clearTimeout(timer));
   downtimes.set(pid, { ended, end });
 }
 

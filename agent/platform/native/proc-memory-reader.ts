@@ -135,9 +135,7 @@ function groupByUser(processes: readonly OwnedProcess[]): Map<number, OwnedProce
   const owners = new Map(
     [...new Set(processes.map(({ uid }) => uid))].map((uid) => [uid, chargedUidOf(uid)]),
   );
-  const groups = new Map([...owners.values()].map((owner): [number, OwnedProcess[]] => [owner, []]));
-  for (const process of processes) groups.get(owners.get(process.uid) ?? process.uid)?.push(process);
-  return groups;
+  return Map.groupBy(processes, ({ uid }) => owners.get(uid) ?? uid);
 }
 
 /**

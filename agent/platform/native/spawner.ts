@@ -74,8 +74,7 @@ export class Spawner {
     const id = (this.lastId = (this.lastId + 1) % 2 ** 32);
     const request = encodeSpawn(id, program, args, options);
     if (link === undefined || request === undefined) return startByFork(program, args, options);
-    let ended: (end: ProgramExit) => void = () => undefined;
-    const end = new Promise<ProgramExit>((resolve) => (ended = resolve));
+    const { promise: end, resolve: ended } = Promise.withResolvers<ProgramExit>();
     // setImmediate lets an agent that was itself stalled read a pending reply before the timeout takes
     // effect.
     const timer = setTimeout(() => setImmediate(() => this.killStuckServer(id)), this.spawnTimeoutMs);

@@ -73,7 +73,7 @@ export class LoadHistory {
     const busiest =
       active.length <= MAX_ACTIVE_PROCESSES
         ? active
-        : [...active].sort(byDemand).slice(0, MAX_ACTIVE_PROCESSES);
+        : active.toSorted(byDemand).slice(0, MAX_ACTIVE_PROCESSES);
     const before = this.openSpans;
     this.openSpans = new Map();
     for (const process of busiest) {
@@ -146,7 +146,7 @@ function extendSpan(span: Span, { demand, used, rssBytes }: ActiveProcess): Span
 function pruneSpans(spans: readonly Span[]): Span[] {
   if (spans.length <= MAX_SPANS) return [...spans];
   const work = ({ demand, beginMs, endMs }: Span): number => demand * (endMs - beginMs);
-  const retained = [...spans].sort((left, right) => work(right) - work(left)).slice(0, (3 * MAX_SPANS) / 4);
+  const retained = spans.toSorted((left, right) => work(right) - work(left)).slice(0, (3 * MAX_SPANS) / 4);
   return retained.sort((left, right) => left.endMs - right.endMs);
 }
 

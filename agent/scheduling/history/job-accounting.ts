@@ -74,14 +74,9 @@ interface RunningJob {
   readonly sampler: PeakSampler | undefined;
   readonly children: Set<RunningJob>;
   /** Resolves with the usage of the job's stays as a guest. */
-  readonly remoteUsage: Deferred<Usage>;
-  readonly totals: Deferred<JobTotals>;
+  readonly remoteUsage: PromiseWithResolvers<Usage>;
+  readonly totals: PromiseWithResolvers<JobTotals>;
   hasRemoteUsage: boolean;
-}
-
-interface Deferred<T> {
-  readonly promise: Promise<T>;
-  readonly resolve: (value: T) => void;
 }
 
 export class JobAccounting extends EventEmitter<{ finished: [job: Omit<JobRecord, 'serial'>] }> {
@@ -176,8 +171,8 @@ export class JobAccounting extends EventEmitter<{ finished: [job: Omit<JobRecord
       account,
       sampler: account.cgroups.length > 0 ? new PeakSampler(listPids) : undefined,
       children: new Set(),
-      remoteUsage: deferred(),
-      totals: deferred(),
+      remoteUsage: Promise.withResolvers(),
+      totals: Promise.withResolvers(),
       hasRemoteUsage: false,
     };
     this.parentOf(account)?.children.add(job);
@@ -349,10 +344,4 @@ function union<T>(first: readonly T[], second: readonly T[]): T[] {
 
 function truncateBytes(text: string, maxBytes: number): string {
   return Buffer.from(text).toString('utf8', 0, maxBytes);
-}
-
-function deferred<T>(): Deferred<T> {
-  let resolve: (value: T) => void = () => undefined;
-  const promise = new Promise<T>((settle) => (resolve = settle));
-  return { promise, resolve };
 }

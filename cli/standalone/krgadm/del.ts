@@ -44,7 +44,7 @@ export async function removeNodes(options: DelOptions, terminal: Terminal): Prom
         return reportRefusal(removal.error, terminal);
       }
     }
-    const removed = [...chosen.value].sort((left, right) => left.id - right.id);
+    const removed = chosen.value.toSorted((left, right) => left.id - right.id);
     terminal.print(`Removing nodes [${removed.map(({ name }) => name).join()}]... done\n`);
     return 0;
   });

@@ -64,7 +64,7 @@ export function installFiles(
  */
 export function removeFiles(root: string, { files, folders }: Manifest): void {
   for (const file of [...files, MANIFEST]) rmSync(underRoot(root, file), { force: true });
-  for (const folder of [...folders].reverse()) removeIfEmpty(underRoot(root, folder));
+  for (const folder of folders.toReversed()) removeIfEmpty(underRoot(root, folder));
 }
 
 /** Returns `folder` and its ancestors that do not exist under `root`, parents first. */

@@ -42,9 +42,7 @@ export class Session implements Listener {
     private state: State,
     intervalMs: number,
   ) {
-    let finish: (status: number) => void = () => undefined;
-    this.finished = new Promise((resolve) => (finish = resolve));
-    this.finish = finish;
+    ({ promise: this.finished, resolve: this.finish } = Promise.withResolvers<number>());
     this.watcher = new ClusterWatcher(agent, this, intervalMs);
     this.terminalGuard = new TerminalGuard(screen, {
       input: (text) => this.onInput(text),

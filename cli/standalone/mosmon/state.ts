@@ -114,5 +114,5 @@ const MIN_BUSY_LOAD = 0.05; // fraction of one CPU
 // the list under the cursor.
 function sortProcesses(processes: readonly Process[]): Process[] {
   const rank = ({ load }: Process): number => (load >= MIN_BUSY_LOAD ? 0 : 1);
-  return [...processes].sort((a, b) => rank(a) - rank(b) || b.cpuMs - a.cpuMs || a.pid - b.pid);
+  return processes.toSorted((a, b) => rank(a) - rank(b) || b.cpuMs - a.cpuMs || a.pid - b.pid);
 }

@@ -53,7 +53,7 @@ export function bpstatTable(nodes: readonly Pick<NodeStatus__Output, 'id' | 'sta
 
 function ranges(ids: readonly number[]): string {
   const parts: [number, number][] = [];
-  for (const id of [...ids].sort((left, right) => left - right)) {
+  for (const id of ids.toSorted((left, right) => left - right)) {
     const last = parts.at(-1);
     if (last !== undefined && last[1] === id - 1) last[1] = id;
     else parts.push([id, id]);
