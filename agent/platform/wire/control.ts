@@ -51,19 +51,28 @@ class BoundedReader extends NameReader {
     return this.counted(super.uint32());
   }
 
-  // The readers of packed lists bypass uint32() for small numbers.
+  // The inherited readers of packed lists bypass uint32() for small numbers.
   override uint32s(list: number[] = []): number[] {
-    const before = list.length;
-    return this.counted(list, super.uint32s(list).length - before);
+    return this.packed(list, () => this.uint32());
   }
 
   override int32s(list: number[] = []): number[] {
-    const before = list.length;
-    return this.counted(list, super.int32s(list).length - before);
+    return this.packed(list, () => this.int32());
   }
 
-  private counted<Value>(value: Value, count = 1): Value {
-    if ((this.varintsLeft -= count) < 0) throw new Error('the message has too many fields');
+  override bools(list: boolean[] = []): boolean[] {
+    return this.packed(list, () => this.counted(this.bool()));
+  }
+
+  private packed<Value>(list: Value[], read: () => Value): Value[] {
+    const end = this.size() + this.pos;
+    while (this.pos < end) list.push(read());
+    if (this.pos !== end) throw new Error('a number extends beyond its list');
+    return list;
+  }
+
+  private counted<Value>(value: Value): Value {
+    if (--this.varintsLeft < 0) throw new Error('the message has too many fields');
     return value;
   }
 }

@@ -22,3 +22,18 @@ test('preserves a file name that is not UTF-8', () => {
   expect(payload.at(-1)).toBe(0xe9);
   expect(decodeControl('Failure', payload)).toEqual(message);
 });
+
+test('stops at the limit inside a packed list, before the whole list is in memory', () => {
+  const ids = Buffer.alloc(100, 1);
+  const request = encodeControl('SignalRequest', {
+    uid: 1,
+    gid: 1,
+    kind: 'TARGET_GROUP',
+    signal: 9,
+    sender: 0,
+  });
+  const withIds = (bytes: Buffer): Buffer => Buffer.concat([request, Buffer.of(0x22, bytes.length), bytes]);
+  expect(decodeControl('SignalRequest', withIds(ids), 200).ids).toEqual([...ids]);
+  const truncated = withIds(Buffer.concat([ids, Buffer.of(0x80)]));
+  expect(() => decodeControl('SignalRequest', truncated, 50)).toThrow('too many fields');
+});
