@@ -12,7 +12,6 @@ import {
   locateProcess,
 } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
-import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -55,12 +54,13 @@ raise SystemExit(3)`;
   expect(await running.result()).toMatchObject({ code: 3, stdout: `[${Array(8).fill(79800).join(', ')}]\n` });
 });
 
-test('migrates Node.js with a timer loop, or refuses if Node.js uses io_uring', async () => {
+test('migrates Node.js with a timer loop', async () => {
   const stopFile = `${scratch.path}/timers`;
   const program = `let i = 0; const t = setInterval(() => { if (i < 60) console.log(++i); else if (fs.existsSync("${stopFile}")) { clearInterval(t); process.exitCode = 4; } }, 50)`;
-  const script = `node -e '${program}' & wait $!; echo status $?`;
+  // Node.js always creates an io_uring if it can, and a process with an io_uring cannot migrate.
+  const script = `krgrun --home --no-io-uring node -e '${program}' & wait $!; echo status $?`;
   const running = lab.spawn('n1', ['bash', '-c', script], { stdin: '' });
-  await running.waitForOutput(/^1\n/); // before its first output, Node.js may not have created its io_uring
+  await running.waitForOutput(/^1\n/);
   const pids = await lab.exec('n1', ['krgps', '--no-headers', '-o', 'pid,args']);
   const pid = Number(
     pids.stdout
@@ -70,18 +70,7 @@ test('migrates Node.js with a timer loop, or refuses if Node.js uses io_uring', 
       .split(' ')[0],
   );
   expect(pid).toBeGreaterThan(0);
-  // Debian 13 builds Node.js with a libuv that always polls through io_uring, even with UV_USE_IO_URING=0. A
-  // process with an io_uring cannot be migrated.
-  const files = await lab.exec('n1', ['ls', '-l', `/proc/${pid}/fd`]);
-  if (files.stdout.includes('[io_uring]')) {
-    const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
-    expect(refused).toMatchObject({
-      code: 1,
-      stderr: expect.stringMatching(refusalText('uses-io-uring')) as string,
-    });
-  } else {
-    await migrateBackAndForth(pid);
-  }
+  await migrateBackAndForth(pid);
   writeFileSync(stopFile, '');
   expect((await running.result()).stdout).toBe(
     `${Array.from({ length: 60 }, (_unused, index) => `${index + 1}\n`).join('')}status 4\n`,
