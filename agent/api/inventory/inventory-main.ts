@@ -31,8 +31,8 @@ async function readInventory(): Promise<Inventory> {
     gpus: controllers.map(({ vendor, model }) => joinNonEmpty(vendor, model)),
     networks: interfaces
       .filter(({ internal, virtual }) => !internal && !virtual)
-      // The speed is -1 if the driver does not report a speed.
-      .map(({ iface, speed }) => ({ name: iface, mbitPerS: Math.max(0, speed ?? 0) })),
+      // The speed is -1 if the driver does not report a speed, and can be fractional for Wi-Fi.
+      .map(({ iface, speed }) => ({ name: iface, mbitPerS: Math.round(Math.max(0, speed ?? 0)) })),
     users: loginUsers(),
   };
 }
