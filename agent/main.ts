@@ -3,11 +3,11 @@ import { setFlagsFromString } from 'node:v8';
 import { disableInspectorSignal } from '../proto/inspector-signal';
 import { loadBundle } from './bundle';
 import { RUN_TIME_FLAGS } from './platform/config/node-flags';
+import { limitImplicitBuffers } from './platform/daemon/buffer-sizes';
 import { setProcessTitle } from './platform/linux/process-title';
 
 disableInspectorSignal(process);
-// A small buffer keeps its whole pool alive, and the memory quotas assume pools of this size instead of 64 KiB.
-Buffer.poolSize = 8192;
+limitImplicitBuffers();
 setProcessTitle('krgd', process.argv.slice(2));
 const { krgd } = loadBundle();
 // After loading, because V8 rejects a code cache that was created with other flags.

@@ -1,4 +1,4 @@
-// Sets the name under which the agent appears in ps, top and pgrep, which would otherwise be "node".
+// Sets the name under which the agent appears in ps, top and pgrep, which would otherwise be "node-MainThread".
 import { readdirSync, writeFileSync } from 'node:fs';
 
 /** Sets the command line of this process to `name` and `args`, and the name of all its threads to `name`. */
