@@ -98,9 +98,11 @@ test('doctor and init name the program that has taken the port', async () => {
   await server.waitForOutput(/listening/);
   expect(await problems('n1')).toEqual([
     like(/^warning config: this machine is not in a cluster yet.*krgadm init/),
-    like(/^failure ports: the agent port 7700 is taken by node \(PID \d+\)/),
+    like(/^failure ports: the agent port 7700 is taken by node\S* \(PID \d+\)/),
   ]);
-  expect((await shell('n1', 'krgadm init')).stderr).toMatch(refusalText('port-in-use', 7700, 'node (PID'));
+  expect((await shell('n1', 'krgadm init')).stderr).toMatch(
+    refusalText('port-in-use', 7700, /node\S* \(PID/),
+  );
   server.stdin.end();
   await server.result();
   const created = await shell('n1', 'krgadm init');
