@@ -7,7 +7,7 @@ export function detachedPrefix(text: string, maxLength: number): string {
   return JSON.parse(JSON.stringify(text.slice(0, maxLength))) as string;
 }
 
-/** Returns the bytes themselves if they fill much of their underlying memory, and otherwise a copy. */
+/** Returns the bytes themselves if they fill almost all of their underlying memory, and otherwise a copy. */
 export function detachedBytes(bytes: Buffer): Buffer {
-  return bytes.buffer.byteLength > 2 * bytes.length + Buffer.poolSize ? Buffer.from(bytes) : bytes;
+  return bytes.buffer.byteLength > 1.0625 * bytes.length + Buffer.poolSize ? Buffer.from(bytes) : bytes;
 }

@@ -15,7 +15,7 @@ import { HomeTask } from '../../agent/migration/tasks/home-task';
 import { createTasksService, HomeTasks } from '../../agent/migration/tasks/home-tasks';
 import { TaskHost, taskHostHandlers } from '../../agent/migration/tasks/task-host';
 import { TaskMemoryQuota } from '../../agent/migration/tasks/task-memory';
-import { ChunkWriter, type TaskMessage } from '../../agent/migration/tasks/task-messages';
+import { ChunkReader, ChunkWriter, type TaskMessage } from '../../agent/migration/tasks/task-messages';
 import { ok, packageDefinition, refuse, type TaskChunk } from '../../proto';
 import { eventually } from '../helpers/eventually';
 import { scratchDirectory } from '../helpers/scratch';
@@ -167,6 +167,22 @@ test('refuses a bundle whose hash would stall the agent', () => {
   endpoint.receive({ kind: 'code', data: Buffer.alloc((64 << 20) + 1) });
   endpoint.close();
   expect(send.mock.calls).toEqual([[expect.objectContaining({ refusalCode: 'task-bundle-too-large' })]]);
+});
+
+test.each([
+  ['falling lengths', (index: number) => 4000 - index, 4000],
+  ['large chunks', () => 512 << 10, 16],
+])('keeps little of the padding around %s', (_title, lengthOf, count) => {
+  const reader = new ChunkReader(jest.fn(), () => Infinity);
+  for (let index = 0; index < count; index++) {
+    const data = Buffer.alloc(2 * lengthOf(index) + 8000).subarray(0, lengthOf(index));
+    reader.push({ data, more: true } as never);
+  }
+  const keptBytes = [...new Set(reader['parts'].map(({ buffer }) => buffer))].reduce(
+    (sum, { byteLength }) => sum + byteLength,
+    0,
+  );
+  expect(keptBytes / reader.bufferedBytes).toBeLessThan(1.25);
 });
 
 test('counts a buffer until its last chunk is sent, and only once', () => {

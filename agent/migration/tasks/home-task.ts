@@ -150,6 +150,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.replaced.delete(current);
     if (refusal !== undefined) {
       Object.assign(this, before);
+      current?.setOutputPaused(this.isClientBehind); // krgrun may have caught up meanwhile
       return refusal;
     }
     before.current?.close();
@@ -177,7 +178,10 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     );
     const nextGeneration: TaskGeneration = new TaskGeneration(this.hostContext, node, start, bundle, output, {
       receive: (message) => this.receive(message, nextGeneration),
-      onLost: (message) => (nextGeneration === this.current ? void this.recover(message) : undefined),
+      onLost: (message) => {
+        if (nextGeneration === this.current) void this.recover(message);
+        else this.stateWait.finish(refuse('task-lost', { error: message }).error); // a migration's target
+      },
       onClosed: () => this.generations.delete(nextGeneration),
       freeBytes,
     });

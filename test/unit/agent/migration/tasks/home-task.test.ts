@@ -12,6 +12,7 @@ import type * as Links from '../../../../../agent/migration/tasks/task-link';
 import { computeDelta } from '../../../../../task/delta';
 
 let mockLoseTarget: () => void;
+let mockTargetCommand: TaskMessage['kind'] | undefined;
 
 // Node 2 gets ready, and then never confirms a pre-copy.
 jest.mock('../../../../../agent/migration/tasks/task-link', () => {
@@ -23,6 +24,7 @@ jest.mock('../../../../../agent/migration/tasks/task-link', () => {
           send: ({ kind }) => {
             mockLoseTarget = () => listener.onLost('the node has failed');
             if (kind === 'prepare') listener.receive({ kind: 'ready' });
+            mockTargetCommand = kind;
           },
           bufferedBytes: () => 0,
           close: () => undefined,
@@ -131,8 +133,22 @@ test('ends a migration at once if the target is lost before the pre-copy', async
   const migration = task.migrate(2);
   while (commands.at(-1)?.kind !== 'soon') await nextTurn();
   mockLoseTarget();
-  await report({ kind: 'checkpoint', data: Buffer.alloc(8 * MIB) });
-  expect(await migration).toMatchObject({ ok: false, error: { code: 'task-start-aborted' } });
+  expect(await migration).toMatchObject({ ok: false, error: { code: 'task-lost' } });
+  task.close();
+});
+
+test("resumes the output after a failed migration, if krgrun has caught up during the target's start", async () => {
+  const { task, commands, report, readAll } = await startTask();
+  await report({ kind: 'log', data: Buffer.from('a') });
+  const migration = task.migrate(2);
+  while (commands.at(-1)?.kind !== 'due') await nextTurn();
+  await report({ kind: 'checkpoint', data: Buffer.alloc(1), stop: true });
+  while (mockTargetCommand !== 'begin') await nextTurn();
+  readAll();
+  mockLoseTarget();
+  await migration;
+  await nextTurn();
+  expect(commands.findLast(({ kind }) => kind === 'hold')).toEqual({ kind: 'hold', stop: false });
   task.close();
 });
 
