@@ -132,11 +132,11 @@ withServers(
     const [agent = ''] = (await lab.output('n1', ['sh', '-c', 'fuser /run/krg/krgd.lock 2>/dev/null']))
       .trim()
       .split(' ');
-    expect(await servers()).toBe('node dnsmasq');
+    expect(await servers()).toBe('node-MainThread dnsmasq');
     await lab.output('n1', ['kill', '-9', agent]);
     await eventually(servers, (names) => names === '');
     await lab.output('n1', ['sh', '-c', 'krgd </dev/null >/dev/null 2>&1 &']);
-    await eventually(servers, (names) => names === 'node dnsmasq');
+    await eventually(servers, (names) => names === 'node-MainThread dnsmasq');
     await lab.output('n1', ['krgadm', 'netboot', 'stop']);
     expect(await servers()).toBe('');
     expect(await boot(UEFI)).toEqual({ address: expect.stringMatching(/^10\.77/) as string });
