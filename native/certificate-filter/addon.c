@@ -66,6 +66,29 @@ static bool is_expensive(SSL *connection, const unsigned char *message, size_t l
     return memmem(message, length, FIELD_TYPE, sizeof FIELD_TYPE) != NULL;
 }
 
+static bool has_p256_key(const X509 *certificate) {
+    char curve[32];
+    const EVP_PKEY *key = X509_get0_pubkey(certificate);
+    return key != NULL && EVP_PKEY_get_group_name(key, curve, sizeof curve, NULL) == 1 &&
+           strcmp(curve, "prime256v1") == 0;
+}
+
+/*
+ * The verification callback between nodes, which OpenSSL calls before it checks a signature of the peer's
+ * chain. Node.js's own callback lets the verification continue after every error, and reports the error
+ * later. Every signature of a self-made chain would so be checked, with keys as slow as the peer likes.
+ */
+static int accept_fast_keys(int is_valid_so_far, X509_STORE_CTX *verification) {
+    (void)is_valid_so_far;
+    const STACK_OF(X509) *chain = X509_STORE_CTX_get0_untrusted(verification); /* includes the leaf */
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        if (has_p256_key(sk_X509_value(chain, i))) continue;
+        X509_STORE_CTX_set_error(verification, X509_V_ERR_CERT_REJECTED);
+        return 0;
+    }
+    return 1;
+}
+
 /*
  * OpenSSL calls this function with each complete handshake message, just before it processes the message. The
  * function cannot return an error. It overwrites the message instead, so that a field is
@@ -78,31 +101,11 @@ static void filter_message(int is_sent, int version, int type, const void *messa
         increment(connection, record_count_index) > MAX_HANDSHAKE_RECORDS)
         SSL_set_shutdown(connection, SSL_RECEIVED_SHUTDOWN); /* as if the peer had closed the connection */
     if (is_sent || type != SSL3_RT_HANDSHAKE || length <= SSL3_HM_HEADER_LENGTH) return;
+    /* Node.js would overwrite a callback that was set for the context, or for a new connection. */
+    if (*(const unsigned char *)message == SSL3_MT_CERTIFICATE && is_between_nodes(connection))
+        SSL_set_verify(connection, SSL_get_verify_mode(connection), accept_fast_keys);
     if (is_expensive(connection, message, length))
         memset((unsigned char *)message + SSL3_HM_HEADER_LENGTH, 0xff, length - SSL3_HM_HEADER_LENGTH);
-}
-
-static bool has_p256_key(const X509 *certificate) {
-    char curve[32];
-    const EVP_PKEY *key = X509_get0_pubkey(certificate);
-    return key != NULL && EVP_PKEY_get_group_name(key, curve, sizeof curve, NULL) == 1 &&
-           strcmp(curve, "prime256v1") == 0;
-}
-
-/*
- * Replaces OpenSSL's verification of a chain. Node.js lets the verification continue after an error, so every
- * signature of a self-made chain is checked, with keys as slow as the peer likes.
- */
-static int verify_chain(X509_STORE_CTX *verification, void *unused) {
-    (void)unused;
-    const SSL *connection = X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx());
-    const STACK_OF(X509) *chain = X509_STORE_CTX_get0_untrusted(verification); /* includes the leaf */
-    for (int i = 0; is_between_nodes(connection) && i < sk_X509_num(chain); i++) {
-        if (has_p256_key(sk_X509_value(chain, i))) continue;
-        X509_STORE_CTX_set_error(verification, X509_V_ERR_CERT_REJECTED);
-        return 0;
-    }
-    return X509_verify_cert(verification) > 0;
 }
 
 /* OpenSSL calls this function for each new SSL_CTX, as the constructor of an application-specific data slot.
@@ -111,7 +114,6 @@ static void filter_context(void *context, void *value, CRYPTO_EX_DATA *data, int
                            void *pointer) {
     (void)value, (void)data, (void)index, (void)number, (void)pointer;
     SSL_CTX_set_msg_callback(context, filter_message);
-    SSL_CTX_set_cert_verify_callback(context, verify_chain, NULL);
     SSL_CTX_set_options(context, NO_RX_CERTIFICATE_COMPRESSION);
 }
 
