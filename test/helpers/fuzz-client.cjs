@@ -208,7 +208,7 @@ const methods = (isNode ? ['Peer', 'TaskHost'] : ['Local', 'Tasks']).flatMap((se
 );
 
 async function fuzzRpcs(address, number, offset) {
-  const calls = fc.sample(
+  const calls = await fc.sample(
     fc.constantFrom(...methods).chain(([service, name, { requestType, requestStream }]) =>
       fc.tuple(
         fc.constant([service, name]),
@@ -303,7 +303,7 @@ const runFrame = fc
   .map(([type, payload]) => encodeFrame(type, Buffer.from(payload)));
 
 async function fuzzRaw(open, piece, number) {
-  const all = fc.sample(fc.array(piece, { minLength: 1, maxLength: 6 }), {
+  const all = await fc.sample(fc.array(piece, { minLength: 1, maxLength: 6 }), {
     numRuns: number,
     seed: Number(seed),
   });
