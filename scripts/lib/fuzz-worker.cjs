@@ -6,6 +6,7 @@
 const fs = require('node:fs');
 const Module = require('node:module');
 const path = require('node:path');
+const { fileURLToPath } = require('node:url');
 const { transformSync } = require('@swc/core');
 const { createInstrumenter } = require('istanbul-lib-instrument');
 
@@ -34,9 +35,14 @@ function loadTarget() {
     const source = fs.readFileSync(file, 'utf8');
     return instrumented.delete(file) ? instrumenter.instrumentSync(source, file) : source;
   };
-  const loadJavaScript = Module._extensions['.js'];
-  Module._extensions['.js'] = (module, file) =>
-    instrumented.has(file) ? module._compile(read(file), file) : loadJavaScript(module, file);
+  // Unlike `Module._extensions`, the hook also sees the ES modules that a library imports.
+  Module.registerHooks({
+    load(url, context, nextLoad) {
+      const loaded = nextLoad(url, context);
+      const file = url.startsWith('file:') ? fileURLToPath(url) : '';
+      return file.endsWith('.js') && instrumented.has(file) ? { ...loaded, source: read(file) } : loaded;
+    },
+  });
   Module._extensions['.ts'] = (module, file) => {
     const jsc = { target: 'es2024', parser: { syntax: 'typescript' } };
     module._compile(
