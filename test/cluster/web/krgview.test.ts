@@ -62,6 +62,14 @@ withBrowser('krgview', () => {
     await page.mouse.move(to.x + to.width / 2, to.y + to.height / 2, { steps: 4 });
   }
 
+  /** Repeats an arrow key, because the bricks of the tests' own commands can lie in between. */
+  async function pressUntilFocused(key: string, selector: string): Promise<void> {
+    await eventually(
+      () => page.keyboard.press(key).then(() => page.locator(`${selector}:focus`).count()),
+      (count) => count === 1,
+    );
+  }
+
   /**
    * Waits until axe-core finds no serious accessibility violations in the CSS selector `scope`. Polls,
    * because the page is dimmed while the agent is slow to reply, which lowers the contrast.
@@ -120,10 +128,11 @@ withBrowser('krgview', () => {
     await page.getByRole('heading', { name: 'Standard output' }).waitFor();
     await page.evaluate(AXE);
     await expectAccessible('body');
-    await page.keyboard.press('ArrowDown');
+    await pressUntilFocused('ArrowDown', '.plate');
     await page.keyboard.press('Enter');
     await page.getByRole('button', { name: 'Drain', exact: true }).waitFor(); // the panel of the node below the program
-    await page.keyboard.press('ArrowUp');
+    await pressUntilFocused('ArrowUp', '.brick');
+    await brick().focus();
     await page.keyboard.press('m');
     await page.getByRole('option', { name: 'n2' }).waitFor();
     await expectAccessible('.menu'); // only the menu, because the page behind it is darkened
