@@ -59,6 +59,12 @@ test('a paused framed socket queues blocks', async () => {
   expect(await readChunks(socket.removeAllListeners('data'))).toHaveLength(3);
 });
 
+test('an unread stream asks its source to stop at 16 KiB', () => {
+  const stream = new PassThrough();
+  coalesceQueuedChunks(stream);
+  expect([stream.push(Buffer.alloc(8 << 10)), stream.push(Buffer.alloc(8 << 10))]).toEqual([true, false]);
+});
+
 test('an asynchronous iterator gets all bytes without waiting for more', async () => {
   const stream = new PassThrough();
   coalesceQueuedChunks(stream);

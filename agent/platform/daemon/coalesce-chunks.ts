@@ -6,8 +6,13 @@ import type { Readable } from 'node:stream';
 // A block holds fewer than the 1024 gRPC messages that the agent accepts in one chunk.
 const BLOCK_BYTES = 4096;
 
+// No quota counts the queue of a paused stream. Node.js's default is 64 KiB, and has no public setter per stream.
+const HIGH_WATER_MARK_BYTES = 16 << 10;
+
 /** Makes a stream of bytes copy the chunks that arrive behind an unread chunk, and join the small ones. */
 export function coalesceQueuedChunks(stream: Readable): void {
+  const { _readableState: state } = stream as unknown as { _readableState: { highWaterMark: number } };
+  state.highWaterMark = Math.min(state.highWaterMark, HIGH_WATER_MARK_BYTES);
   const [push, read] = [stream.push.bind(stream), stream.read.bind(stream)];
   // The block exists only behind an unread chunk, so the next read() always passes the block on in time.
   let block: Buffer | undefined;
