@@ -86,7 +86,7 @@ describe('frames', () => {
     const socket = socketWith(() => undefined);
     const client = new RunClient(socket);
     for (let count = 0; count < 1024; count++) socket.emit('data', Buffer.from('x'));
-    expect((client as unknown as { parts: Buffer[] }).parts.length).toBe(1);
+    expect((client as unknown as { parts: Buffer[] }).parts.length).toBeLessThanOrEqual(Math.log2(1024));
   });
 
   test('a file server cannot recall more trees at once than an honest server does', async () => {
