@@ -120,6 +120,17 @@ withBrowser('krgview', () => {
     }
   });
 
+  test('moves the focus to the node when the focused program becomes idle', async () => {
+    await brick().focus();
+    await lab.output('n1', ['kill', '-STOP', String(pid)]);
+    try {
+      await brick().waitFor({ state: 'detached' });
+      expect(await page.locator('.plate:focus').count()).toBe(1);
+    } finally {
+      await lab.output('n1', ['kill', '-CONT', String(pid)]);
+    }
+  });
+
   test('migrates a program from the keyboard and has no serious accessibility violations', async () => {
     const hint = page.locator(`#${await brick().getAttribute('aria-describedby')}`);
     expect(await hint.innerText()).toMatch(/^Drag a process onto another node .* press M\.$/);

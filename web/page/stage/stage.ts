@@ -238,13 +238,19 @@ export class Stage {
       machine.showRim(isAbove);
     }
     this.container.classList.toggle('many', this.bricks.size > MANY_BRICKS);
-    for (const [key, brick] of this.bricks)
-      if (brick.renderPass !== renderPass) {
-        brick.root.remove();
-        this.bricks.delete(key);
-      }
+    this.#removeUndrawnBricks(renderPass);
     if (!prefersReducedMotion())
       for (const trail of trails.slice(0, MAX_TRAILS[machineGrid.size])) drawTrail(this.layer, trail);
+  }
+
+  #removeUndrawnBricks(renderPass: number): void {
+    for (const [key, brick] of this.bricks) {
+      if (brick.renderPass === renderPass) continue;
+      // Otherwise the focus would leave the stage with the brick, and the arrow keys would stop working.
+      if (brick.root === document.activeElement) this.machines.get(brick.load.node)?.plate.focus();
+      brick.root.remove();
+      this.bricks.delete(key);
+    }
   }
 
   #drawBrick(load: Load, box: Box, renderPass: number, trails: Trail[], isFaint: boolean): void {
