@@ -23,12 +23,12 @@
  * killed while its parasite code is inside the dumped process. A request of length 0 kills CRIU at any time.
  * Exits with CRIU's exit status, or 128 plus the signal number.
  */
+#include "criu-worker/freezer.h"
 #include "criu-worker/page-images.h"
 #include "criu-worker/scratch.h"
 #include "criu-worker/yama.h"
 #include "lib/clock.h"
 #include "lib/criu-worker.h"
-#include "lib/detached-mounts.h"
 #include "lib/dump-launcher.h"
 #include "lib/errors.h"
 #include "lib/frames.h"
@@ -56,7 +56,6 @@
 
 enum { EXIT_NOT_FOUND = 127, EXIT_BY_SIGNAL = 128, INPUT = 0, OUTPUT = 1 };
 enum { WAIT_INPUT, WAIT_SOCKET, WAIT_EXIT, WAIT_PAGES, WAIT_PAGE_REQUEST, WAIT_COUNT };
-enum { FREEZER = 3000 }; /* must match SANDBOX_FREEZER_PATH in agent/platform/criu/worker.ts */
 /* Ends a confined CRIU if the agent, which has a shorter timeout, has died during the request. */
 enum { CONFINED_TIMEOUT_MS = 600000 };
 enum { OUTSIDER_TIMEOUT_S = 5 };
@@ -70,17 +69,6 @@ struct worker {
     struct page_images pages;
     const char *skip_source; /* the original value of KRG_SKIP for a confined CRIU; otherwise NULL */
 };
-
-/*
- * Opens the process tree's freezer cgroup, so that CRIU can reach the cgroup as /proc/self/fd/FREEZER. The
- * normal path does not work inside a sandbox (the namespaces of a migrated process), where /sys is read-only.
- * The descriptor is a detached mount, so that ".." does not lead from the sandbox to this node's files.
- */
-static void open_freezer_fd(const char *cgroup) {
-    int fd = open_detached(cgroup);
-    if (fd < 0 || dup2(fd, FREEZER) != FREEZER) die(EXIT_REFUSED, "cannot open %s: %m", cgroup);
-    close(fd);
-}
 
 static void interrupt_wait(int signal_number) {
     (void)signal_number;
@@ -151,7 +139,7 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
         case 'r': criu->sandbox_holder = optarg; break;
         case 'l': criu->dump_launcher = optarg; break;
         case 'f':
-            open_freezer_fd(optarg);
+            open_freezer(optarg);
             *is_confined = true;
             break;
         default: exit(EXIT_USAGE);
@@ -203,7 +191,7 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
     if (worker->pid < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (worker->pid == 0) {
         close_at_exec_from(3);
-        fcntl(FREEZER, F_SETFD, 0); /* keep the --freezer descriptor, if any, across exec */
+        inherit_freezer();
         fcntl(PAGE_STREAM_PIPE, F_SETFD, 0);
         fcntl(PAGE_STREAM_SOCKET, F_SETFD, 0);
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), INPUT);
@@ -226,16 +214,11 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
 /* Call after CRIU has started, which must not inherit the filter. The scratch directory belongs to the user.
  */
 static void drop_privileges(const struct worker *worker) {
-    static const struct syscall_rule RULES[] = {ALLOW(recvfrom),
-                                                ALLOW(sendto),
-                                                ALLOW_IF(kill, 1, SIGKILL),
-                                                ALLOW(wait4),
-                                                ALLOW(openat),
-                                                ALLOW(getdents64),
-                                                ALLOW(fstatfs),
-                                                ALLOW(sendfile),
-                                                ALLOW(splice),
-                                                ALLOW_IF(fchmod, 1, 0444)};
+    static const struct syscall_rule RULES[] = {
+        ALLOW(recvfrom), ALLOW(sendto),     ALLOW_IF(kill, 1, SIGKILL),
+        ALLOW(wait4),    ALLOW(openat),     ALLOW(getdents64),
+        ALLOW(stat),     ALLOW(newfstatat), ALLOW(fstatfs),
+        ALLOW(sendfile), ALLOW(splice),     ALLOW_IF(fchmod, 1, 0444)};
     if ((keep_capabilities(worker->scratch < 0 ? 0 : 1 << CAP_KILL | 1 << CAP_DAC_OVERRIDE) ||
          fail("cannot drop capabilities: %m")) &&
         ALLOW_ONLY_SYSCALLS(RULES))
@@ -253,7 +236,7 @@ static bool forward_request(struct worker *worker) {
         if (worker->destination < 0 ||
             (worker->skip_source != NULL && !copy_inputs(worker->scratch, worker->skip_source)))
             kill(worker->pid, SIGKILL);
-    } else if (request != NULL && size > 0 && !permit_tracing(request, size)) {
+    } else if (request != NULL && size > 0 && !(permit_tracing(request, size) && fill_freezer_substitute())) {
         write_dump_error(worker->destination, failure());
         kill(worker->pid, SIGKILL);
     } else if (request != NULL && size > 0) {
@@ -356,7 +339,10 @@ int main(int argc, char **argv) {
     program_name = "krg-criu-worker";
     signal(SIGPIPE, SIG_IGN);
     char **command = read_options(argc, argv, &criu, &is_confined);
-    if (criu.dump_launcher != NULL) continue_in_domain(&criu);
+    if (criu.dump_launcher != NULL) {
+        continue_in_domain(&criu);
+        create_freezer_substitute();
+    }
     if (is_confined) confine(&worker, &criu);
     start_worker(&worker, &criu, command);
     if (!criu.is_root) start_yama_helper(FREEZER, criu.user->uid);

@@ -5,6 +5,7 @@
  */
 #include "criu-worker/yama.h"
 
+#include "criu-worker/freezer.h"
 #include "lib/criu-worker.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
@@ -17,7 +18,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <limits.h>
 #include <linux/capability.h>
 #include <poll.h>
@@ -39,7 +39,6 @@ enum {
     STUCK_TIMEOUT_MS = 60000, /* for a helper that cannot restore a thread */
     TICK_US = 10000,
     FREEZE_POLL_US = 50,
-    MAX_OPEN_DIRECTORIES = 8,
     PRCTL_32 = 172,
     TRACE_OPTIONS = PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACEEXEC,
 };
@@ -69,31 +68,10 @@ static char freezer[PATH_MAX];
 static pid_t *stopped_threads;
 static size_t stopped_count;
 
-static bool (*visit_thread)(pid_t tid); /* the argument of visit_cgroup() */
-
-static const char *cgroup_file(const char *cgroup, const char *name) {
+static const char *freezer_file(const char *name) {
     static char path[PATH_MAX + NAME_MAX];
-    snprintf(path, sizeof path, "%s/%s", cgroup, name);
+    snprintf(path, sizeof path, "%s/%s", freezer, name);
     return path;
-}
-
-static int visit_cgroup(const char *directory, const struct stat *info, int type) {
-    (void)info;
-    if (type != FTW_D) return 0;
-    FILE *list = fopen(cgroup_file(directory, "cgroup.threads"), "re");
-    if (list == NULL) return errno != ENOENT;
-    bool ok = true;
-    for (pid_t tid; ok && fscanf(list, "%d", &tid) == 1;) ok = visit_thread(tid);
-    fclose(list);
-    return !ok;
-}
-
-/* CRIU attaches to every thread in the cgroup and its descendants, including orphans that it does not dump.
- */
-static bool for_each_thread(bool (*visit)(pid_t tid)) {
-    visit_thread = visit;
-    return ftw(freezer, visit_cgroup, MAX_OPEN_DIRECTORIES) == 0 ||
-           fail("cannot list the frozen threads: %m");
 }
 
 /* Seizing does not disturb a thread, and keeps its ID from being reused. stop_thread() notices a failure. */
@@ -142,8 +120,7 @@ static bool name_tracer(pid_t tid, uid_t uid, pid_t tracer) {
 }
 
 static bool set_frozen(const char *value) {
-    return write_text(cgroup_file(freezer, "cgroup.freeze"), value) == 0 ||
-           fail("cannot write cgroup.freeze: %m");
+    return write_text(freezer_file("cgroup.freeze"), value) == 0 || fail("cannot write cgroup.freeze: %m");
 }
 
 /*
@@ -152,7 +129,7 @@ static bool set_frozen(const char *value) {
  */
 static bool await_frozen(void) {
     char events[256];
-    while (read_text(cgroup_file(freezer, "cgroup.events"), events, sizeof events) > 0 &&
+    while (read_text(freezer_file("cgroup.events"), events, sizeof events) > 0 &&
            strstr(events, "frozen 1") == NULL)
         if (usleep(FREEZE_POLL_US) != 0) return fail("the tree did not freeze again");
     return true;
@@ -169,8 +146,8 @@ static bool drop_privileges(void) {
 
 /* The second listing proves that a seized thread is a member, and not a later holder of a member's ID. */
 static bool name_tracer_in_cgroup(uid_t uid, pid_t tracer) {
-    bool ok =
-        for_each_thread(seize_thread) && for_each_thread(stop_thread) && drop_privileges() && set_frozen("0");
+    bool ok = for_each_frozen_thread(freezer, seize_thread) && for_each_frozen_thread(freezer, stop_thread) &&
+              drop_privileges() && set_frozen("0");
     for (size_t i = 0; ok && i < stopped_count; i++) ok = name_tracer(stopped_threads[i], uid, tracer);
     ok = set_frozen("1") && ok;
     for (size_t i = 0; i < stopped_count; i++) ptrace(PTRACE_DETACH, stopped_threads[i], 0, 0);

@@ -759,6 +759,17 @@ describe('a tainted tree at home', () => {
     expect(mounts.filter((line) => nodeDevices.includes(line.split(' ')[0] ?? ''))).toEqual([]);
   }, 120_000);
 
+  // The tree can take over that CRIU, and so list every directory that CRIU has a descriptor of.
+  test('gives its dumping CRIU no directory of the cgroup file system', async () => {
+    const shell = await startTainted();
+    await shell.run('sleep 985 & true');
+    await withHostileCriu('stat -f -c %T /proc/$$/fd/*/ >/tmp/loot', async () => {
+      expect(await migrationOutcome(shell.pid, 'n3')).toBe('migrated');
+    });
+    expect(new Set((await onHome('cat /tmp/loot; rm /tmp/loot')).split('\n'))).toEqual(new Set(['tmpfs']));
+    expect(await shell.run('kill %1; wait %1 2>/dev/null; echo $?')).toBe('143');
+  }, 120_000);
+
   test("shares no sandbox with the user's other tainted trees", async () => {
     const other = await startShell('krgrun --allow-untrusted --node n2', '/srv/anna/other');
     const shell = await startTainted();

@@ -186,7 +186,7 @@ function reportsSuccess(response: Buffer): boolean {
 const VALIDATE_BY_SIZE = ['--file-validation', 'filesize'];
 
 /**
- * The path under which CRIU reaches the freezer cgroup from inside a sandbox. native/criu-worker/main.c opens
+ * The path under which CRIU reaches the freezer cgroup from inside a sandbox. native/criu-worker/freezer.c opens
  * the cgroup as this descriptor.
  */
 export const SANDBOX_FREEZER_PATH = '/proc/self/fd/3000';
