@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import http2, { type Http2Session, type ServerHttp2Stream } from 'node:http2';
-import { createServer, Socket, type AddressInfo } from 'node:net';
+import { connect, createServer, Socket, type AddressInfo } from 'node:net';
 import { PassThrough, type Readable } from 'node:stream';
 import { Client, credentials, Server } from '@grpc/grpc-js';
 import { Subchannel } from '@grpc/grpc-js/build/src/subchannel';
@@ -26,6 +26,13 @@ async function readChunks(stream: Readable): Promise<Buffer[]> {
   return chunks;
 }
 
+// Runs only krg's guard: the server's own handler returns immediately for a request without gRPC's content type.
+function passToGrpcServer(stream: ServerHttp2Stream): void {
+  const server = new Server();
+  Object.assign(server, { _verifyContentType: () => false });
+  (server['_streamHandler'] as (...args: unknown[]) => void)([], stream, {});
+}
+
 test('a paused call of any gRPC server queues blocks, and not one object for each DATA frame', async () => {
   const server = http2.createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -33,10 +40,7 @@ test('a paused call of any gRPC server queues blocks, and not one object for eac
   try {
     const request = session.request({ ':method': 'POST' });
     const [stream] = (await once(server, 'stream')) as [ServerHttp2Stream];
-    // The server's own handler returns immediately for a request without gRPC's content type.
-    const grpcServer = new Server();
-    Object.assign(grpcServer, { _verifyContentType: () => false });
-    (grpcServer['_streamHandler'] as (...args: unknown[]) => void)([], stream.pause(), {});
+    passToGrpcServer(stream.pause());
     const sent = randomBytes(5000);
     for (const byte of sent) await new Promise((resolve) => request.write(Buffer.of(byte), resolve));
     await new Promise((resolve) => request.end(resolve));
@@ -46,6 +50,31 @@ test('a paused call of any gRPC server queues blocks, and not one object for eac
     expect(chunks).toHaveLength(3);
   } finally {
     session.destroy();
+    server.close();
+  }
+});
+
+test('a reset stream with unread data ends with its connection', async () => {
+  const server = http2.createServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const client = connect((server.address() as AddressInfo).port, '127.0.0.1').resume();
+  const frame = (type: number, flags: number, streamId: number, ...payload: number[]): Buffer =>
+    Buffer.of(0, 0, payload.length, type, flags, 0, 0, 0, streamId, ...payload);
+  const [DATA, HEADERS, RST_STREAM, SETTINGS, GOAWAY, END_HEADERS] = [0, 1, 3, 4, 7, 4];
+  const postToRoot = [0x83, 0x86, 0x84, 0x01, 1, 0x61]; // HPACK for POST http://a/
+  try {
+    client.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+    client.write(Buffer.concat([frame(SETTINGS, 0, 0), frame(HEADERS, END_HEADERS, 1, ...postToRoot)]));
+    const [stream] = (await once(server, 'stream')) as [ServerHttp2Stream];
+    const session = stream.session as Http2Session;
+    passToGrpcServer(stream.pause());
+    client.write(Buffer.concat([frame(DATA, 0, 1, 0), frame(RST_STREAM, 0, 1, 0, 0, 0, 0)]));
+    await eventually(() => Promise.resolve(stream.closed), Boolean);
+    client.end(frame(GOAWAY, 0, 0, ...Buffer.alloc(8)));
+    await once(session, 'close');
+    expect(stream.destroyed).toBe(true);
+  } finally {
+    client.destroy();
     server.close();
   }
 });
