@@ -8,6 +8,7 @@ import { scratchDirectory } from '../helpers/scratch';
 const BIN = join(__dirname, '../../bin');
 const scratch = scratchDirectory();
 const preload = join(scratch.path, 'open-debugger.cjs');
+const env = { ...process.env, NODE_OPTIONS: `--require=${preload} --inspect-port=0` };
 
 beforeAll(() => {
   // Without arguments, open() listens on the same address as SIGUSR1 does.
@@ -20,7 +21,6 @@ beforeAll(() => {
 afterAll(() => scratch.remove());
 
 test('no command can open the debugger', () => {
-  const env = { ...process.env, NODE_OPTIONS: `--require=${preload} --inspect-port=0` };
   const results = readdirSync(BIN).flatMap((name) => {
     const { stderr } = spawnSync(join(BIN, name), ['--help'], { env, encoding: 'utf8' });
     return (stderr.match(/^debugger: .*/m) ?? []).map((line) => `${name} ${line}`);
@@ -28,3 +28,8 @@ test('no command can open the debugger', () => {
   expect(results).toEqual(expect.arrayContaining(['krgd debugger: closed', 'krgadm debugger: closed']));
   expect(results.filter((line) => !line.endsWith('closed'))).toEqual([]);
 }, 60_000);
+
+test('no Node.js process below a setup or image script can open the debugger', () => {
+  const script = `. ${join(BIN, '../scripts/lib/report.sh')}; sh -c 'node -e 0'`;
+  expect(spawnSync('bash', ['-c', script], { env, encoding: 'utf8' }).stderr).toMatch(/^debugger: closed$/m);
+});
