@@ -90,6 +90,7 @@ export class RelaySocket extends FramedSocket {
       host: peer.address,
       port: peer.port,
       secureContext: clientContext(tls),
+      rejectUnauthorized: true, // the default depends on the environment
       ALPNProtocols: [RELAY_PROTOCOL],
       servername: `krg-node-${peer.id}`,
       checkServerIdentity: (host, certificate): Error | undefined => {

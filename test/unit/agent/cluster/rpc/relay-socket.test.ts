@@ -4,6 +4,7 @@ import { once, type EventEmitter } from 'node:events';
 import { connect, type AddressInfo, type Socket } from 'node:net';
 import { createServer as createPlainServer } from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import { runInThisContext } from 'node:vm';
 import { createAuthority, issueNodeCertificate } from '../../../../../agent/cluster/rpc/certificates';
 import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import {
@@ -107,6 +108,16 @@ describe('over TLS', () => {
     relay.on('frame', (frame) => frames.push(frame));
     await nextEvent(relay, 'close');
     expect(frames).toEqual([]);
+  });
+
+  test('checks the server even with NODE_TLS_REJECT_UNAUTHORIZED=0', async () => {
+    const env = runInThisContext('process.env') as NodeJS.ProcessEnv; // Jest gives each test file a copy
+    env.NODE_TLS_REJECT_UNAUTHORIZED = '0';
+    const relay = RelaySocket.dial({ id: 7, address: '127.0.0.1', port }, home).join(TREE_REF);
+    delete env.NODE_TLS_REJECT_UNAUTHORIZED;
+    const onFrame = jest.fn();
+    await nextEvent(relay.on('frame', onFrame), 'close');
+    expect(onFrame).not.toHaveBeenCalled();
   });
 });
 
