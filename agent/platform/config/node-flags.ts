@@ -26,5 +26,9 @@ export const NODE_FLAGS: readonly string[] = [
 /**
  * The flags that the agent sets at run time. On the command line, `--optimize-for-size` would override the size of
  * the semi-space with 1 MiB, and a flag that a later version of V8 does not know would be fatal.
+ *
+ * With `--optimize-for-size` alone, V8 starts a full collection, which takes about 30 ms, whenever the heap and the
+ * buffers have grown by 8 MiB. That happened in every second migration, and several times per second while the agent
+ * relayed a pipe. The heap may therefore double between two full collections.
  */
-export const RUN_TIME_FLAGS: readonly string[] = ['--optimize-for-size'];
+export const RUN_TIME_FLAGS: readonly string[] = ['--optimize-for-size', '--heap-growing-percent=100'];

@@ -145,9 +145,10 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   }
 }
 
-// Forwarded data arrives in fresh buffers. When the buffers allocated since the last collection reach tens of
-// MiB, V8 marks the whole heap, which happens several times a second during heavy forwarding. The buffers are
-// all in the young generation, so an earlier minor collection frees them in about a millisecond.
+// Forwarded data arrives in fresh buffers, which V8 counts as growth of the heap. Once the heap has doubled
+// (config/node-flags.ts), V8 marks the whole heap, which would happen several times a second during heavy forwarding.
+// The buffers are all in the young generation, so an earlier minor collection frees them in about a millisecond.
+// The interval must stay below the size of an idle agent's heap, which is about 19 MiB.
 const GC_INTERVAL_BYTES = 12 << 20;
 
 let bytesSinceGc = 0;
