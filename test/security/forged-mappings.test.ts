@@ -3,7 +3,7 @@
 // would then export the real file at that path to an untrusted node. Needs no lab.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { identifyFiles } from '../../agent/migration/preflight/file-identity';
 import { readMaps } from '../../agent/migration/preflight/tree-facts';
@@ -18,7 +18,10 @@ const scratch = scratchDirectory();
 const key = join(scratch.path, 'key');
 const files = new UserFiles(NATIVE_DIRECTORY);
 
-beforeAll(() => writeFileSync(key, 'secret\n'));
+beforeEach(() => {
+  writeFileSync(key, 'secret\n');
+  chmodSync(key, 0o600);
+});
 afterAll(() => {
   files.close();
   scratch.remove();
@@ -26,7 +29,7 @@ afterAll(() => {
 
 /** Runs `setUp` in a new mount namespace, and maps `key` there. Returns the paths that the preflight accepts here. */
 async function identifyMappingsAfter(setUp: string): Promise<unknown> {
-  const program = `import mmap; file = open('${key}', 'r+b'); data = mmap.mmap(file.fileno(), 0); print(flush=True); input()`;
+  const program = `import mmap; file = open('${key}'); data = mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ); print(flush=True); input()`;
   const child = spawn('unshare', ['-m', 'sh', '-ec', `${setUp}; exec /usr/bin/python3 -c "$0"`, program]);
   try {
     await once(child.stdout, 'data');
@@ -52,4 +55,18 @@ test('accepts a mapping whose path leads to the same file in this namespace', as
 test('refuses a mapping whose path leads to another file in this namespace', async () => {
   const forge = `mount -t tmpfs none ${scratch.path}; echo forged >${key}`;
   await expect(identifyMappingsAfter(forge)).rejects.toThrow(`${key} is mapped from another mount namespace`);
+});
+
+// An overlay repeats every attribute but the device, as an attacker's FUSE server would.
+const IMITATE = `mount -t overlay -o lowerdir=${scratch.path}:/usr/lib none ${scratch.path}`;
+
+test("refuses a mapping that has only the attributes of a private file, and not the file's device", async () => {
+  await expect(identifyMappingsAfter(IMITATE)).rejects.toThrow(
+    `${key} is mapped from another mount namespace`,
+  );
+});
+
+test('accepts such a mapping of a file that everybody may read', async () => {
+  chmodSync(key, 0o644);
+  expect(await identifyMappingsAfter(IMITATE)).toContain(key);
 });

@@ -101,12 +101,21 @@ export async function identifyFiles(
   }));
 }
 
+type ForeignMapping = Pick<TreeFile, 'path' | 'use'> & { readonly stat: FoundFile };
+
+// Only the device proves an identity, because a user's FUSE server can report any other attribute. A file on a nested
+// overlay has another device than its path, so equal attributes suffice where the export would give away nothing.
+function mayExport({ use, stat }: ForeignMapping, named: FoundFile | undefined): boolean {
+  const isPublic = use === 'mapped' && (stat.mode & constants.S_IROTH) !== 0;
+  return isSameMappedFile(stat, named) && (stat.dev === named?.dev || isPublic);
+}
+
 // Any user can give a file any path in another mount namespace, and pass the file to the tree. The home node would
 // export the real file at that path to an untrusted node.
 async function assertMappedPaths(
   files: Pick<UserFiles, 'find'>,
   reference: number | 'self',
-  foreign: readonly { readonly path: string; readonly stat: FoundFile }[],
+  foreign: readonly ForeignMapping[],
 ): Promise<void> {
   if (foreign.length === 0) return;
   const named = await files.find(
@@ -114,7 +123,7 @@ async function assertMappedPaths(
     rootOf(reference),
     foreign.map(({ path }) => path),
   );
-  const forged = foreign.find(({ stat }, index) => !isSameMappedFile(stat, named[index]));
+  const forged = foreign.find((mapping, index) => !mayExport(mapping, named[index]));
   if (forged !== undefined)
     throw new RefusalError(refusal('mapping-from-other-mount-namespace', { path: forged.path }));
 }
