@@ -275,7 +275,9 @@ exec 3< <(exec python3 -c 'import ctypes, os, sys, time
 fd = os.open(sys.argv[1], os.O_RDWR); ctypes.CDLL(None).mmap(0, 7, 3, 1, fd, 0); os.close(fd)
 print(flush=True); time.sleep(60)' /proc/$COPROC_PID/root/mnt/alike/file)
 read -r line <&3; migrate $! n2 2>&1; kill $! $COPROC_PID; umount --lazy /mnt/alike`;
-  expect(await lab.output('n1', ['bash', '-c', script])).toMatch(/lookup mount|nested-overlay-file/);
+  expect(await lab.output('n1', ['bash', '-c', script])).toMatch(
+    /mapping-from-other-mount-namespace|nested-overlay-file/,
+  );
 });
 
 describe('a directory of another mount namespace', () => {
