@@ -5,10 +5,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { identifyFiles } from '../../agent/migration/preflight/file-identity';
+import { identifyFiles, isForeignMapping } from '../../agent/migration/preflight/file-identity';
 import { readMaps } from '../../agent/migration/preflight/tree-facts';
 import { listTreeFiles } from '../../agent/migration/preflight/tree-files';
-import { readStat } from '../../agent/platform/linux/proc/proc';
+import { requestedExports, type UsedFile } from '../../agent/migration/sandbox/exported-paths';
+import { readMounts, readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
@@ -27,25 +28,34 @@ afterAll(() => {
   scratch.remove();
 });
 
-/** Runs `setUp` in a new mount namespace, and maps `key` there. Returns the paths that the preflight accepts here. */
-async function identifyMappingsAfter(setUp: string): Promise<unknown> {
+/** Runs `setUp` in a new mount namespace, maps `key` there, and passes the process's mappings to `inspect`. */
+async function withMappingsAfter<T>(
+  setUp: string,
+  inspect: (maps: readonly ProcMap[]) => T,
+): Promise<Awaited<T>> {
   const program = `import mmap; file = open('${key}'); data = mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ); print(flush=True); input()`;
   const child = spawn('unshare', ['-m', 'sh', '-ec', `${setUp}; exec /usr/bin/python3 -c "$0"`, program]);
   try {
     await once(child.stdout, 'data');
     const pid = child.pid ?? 0;
     const process = { pid, outerPid: pid, uid: 0, stat: readStat(pid) } as NodeProcess;
-    const { maps } = await readMaps(files, [process], { kind: 'root' });
+    return await inspect((await readMaps(files, [process], { kind: 'root' })).maps);
+  } finally {
+    child.kill('SIGKILL');
+  }
+}
+
+/** Returns the paths that this node would export for the process. */
+function identifyMappingsAfter(setUp: string): Promise<unknown> {
+  return withMappingsAfter(setUp, async (maps) => {
     const found = await identifyFiles(
       files,
       (names, withHeader) => files.follow(names, withHeader),
       'self',
       listTreeFiles([], maps, []),
     );
-    return found.map(({ path }) => path);
-  } finally {
-    child.kill('SIGKILL');
-  }
+    return requestedExports([], found as UsedFile[], undefined).map(({ path }) => path);
+  });
 }
 
 test('accepts a mapping whose path leads to the same file in this namespace', async () => {
@@ -66,7 +76,19 @@ test("refuses a mapping that has only the attributes of a private file, and not 
   );
 });
 
-test('accepts such a mapping of a file that everybody may read', async () => {
+// The file may still lie in a private directory.
+test('accepts such a mapping of a world-readable file, but does not export the file', async () => {
   chmodSync(key, 0o644);
-  expect(await identifyMappingsAfter(IMITATE)).toContain(key);
+  expect(await identifyMappingsAfter(IMITATE)).not.toContain(key);
+});
+
+// A guest's files have no identities, so its node omits such mappings from the list of files to export.
+test.each([
+  ['true', false],
+  [IMITATE, true],
+])('tells by the device whether a mapping is foreign (%#)', async (setUp, isForeign) => {
+  const verdicts = await withMappingsAfter(setUp, (maps) =>
+    maps.filter(({ path }) => path === key).map((map) => isForeignMapping(map, readMounts('self'))),
+  );
+  expect(verdicts).toEqual([isForeign]);
 });

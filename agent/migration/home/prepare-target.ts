@@ -264,7 +264,7 @@ function whyTooLargeToReturn(
 // The inode numbers of another node's own files mean nothing on the home node.
 function filesInUse({ description, source }: PrepareRequest, home: number): UsedFile[] {
   const { files = [], servedFiles = [] } = (description ?? {}) as Partial<TreeDescription__Output>;
-  return [...(source === home ? files : files.map(({ path, use }) => ({ path, use }))), ...servedFiles];
+  return [...(source === home ? files : files.map((file) => ({ ...file, inode: 0 }))), ...servedFiles];
 }
 
 async function prepareWithFileServer(

@@ -8,7 +8,13 @@ import type { FileIdentity, FileIdentity__Output } from '../../../proto';
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import { TimeSlice } from '../../platform/daemon/time-slice';
-import { readMounts, rootOf, type Mount } from '../../platform/linux/proc/proc';
+import {
+  deviceToDecimal,
+  readMounts,
+  rootOf,
+  type Mount,
+  type ProcMap,
+} from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { networkFsIdentity } from '../sandbox/shared-mounts';
@@ -77,7 +83,7 @@ export async function identifyFiles(
   );
   if (foreign !== undefined)
     throw new RefusalError(refusal('directory-from-other-mount-namespace', { path: foreign.path }));
-  await assertMappedPaths(
+  const unproven = await verifyMappedPaths(
     files,
     reference,
     existing.filter(({ mapping, stat }) => mapping !== undefined && !mountView.mounts.has(stat.mountId)),
@@ -98,34 +104,41 @@ export async function identifyFiles(
     uniqueId: stat.uniqueId ?? '',
     fileSystem: fileSystemOf(stat, mountView),
     contentId: content.get(procPath) ?? '',
+    isUnproven: unproven.has(path),
   }));
 }
 
 type ForeignMapping = Pick<TreeFile, 'path' | 'use'> & { readonly stat: FoundFile };
 
-// Only the device proves an identity, because a user's FUSE server can report any other attribute. A file on a nested
-// overlay has another device than its path, so equal attributes suffice where the export would give away nothing.
-function mayExport({ use, stat }: ForeignMapping, named: FoundFile | undefined): boolean {
-  const isPublic = use === 'mapped' && (stat.mode & constants.S_IROTH) !== 0;
-  return isSameMappedFile(stat, named) && (stat.dev === named?.dev || isPublic);
-}
-
-// Any user can give a file any path in another mount namespace, and pass the file to the tree. The home node would
-// export the real file at that path to an untrusted node.
-async function assertMappedPaths(
+// Any user can give a file any path in another mount namespace, and pass the file to the tree. Only the device proves
+// that the path leads to the mapped file, because a user's FUSE server can report any other attribute. A library on a
+// nested overlay has another device than its path, so the tree may migrate with such a read-only mapping of a
+// world-readable file. Returns the paths of those files, which the home node must not export to an untrusted node.
+async function verifyMappedPaths(
   files: Pick<UserFiles, 'find'>,
   reference: number | 'self',
   foreign: readonly ForeignMapping[],
-): Promise<void> {
-  if (foreign.length === 0) return;
-  const named = await files.find(
-    'root',
-    rootOf(reference),
-    foreign.map(({ path }) => path),
-  );
-  const forged = foreign.find((mapping, index) => !mayExport(mapping, named[index]));
-  if (forged !== undefined)
-    throw new RefusalError(refusal('mapping-from-other-mount-namespace', { path: forged.path }));
+): Promise<ReadonlySet<string>> {
+  const unproven = new Set<string>();
+  const paths = foreign.map(({ path }) => path);
+  const named = paths.length === 0 ? [] : await files.find('root', rootOf(reference), paths);
+  for (const [index, { path, use, stat }] of foreign.entries()) {
+    const isProven = stat.dev === named[index]?.dev;
+    const mayBeLibrary = use === 'mapped' && (stat.mode & constants.S_IROTH) !== 0;
+    if (!isSameMappedFile(stat, named[index]) || !(isProven || mayBeLibrary))
+      throw new RefusalError(refusal('mapping-from-other-mount-namespace', { path }));
+    if (!isProven) unproven.add(path);
+  }
+  return unproven;
+}
+
+/**
+ * Returns whether a mapped file is on none of the file systems of `mounts`. Another user may have chosen the path and
+ * the inode number of such a file.
+ */
+export function isForeignMapping({ dev }: Pick<ProcMap, 'dev'>, mounts: ReadonlyMap<number, Mount>): boolean {
+  const mapped = deviceToDecimal(dev);
+  return !mounts.values().some(({ device }) => device === mapped);
 }
 
 /** The result of comparing an incoming tree's files with this node's files. */

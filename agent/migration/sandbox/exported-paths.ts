@@ -12,6 +12,8 @@ export interface UsedFile {
   readonly use?: string;
   /** The inode number on the home node, or 0 if unknown. No other file at `path` is exported. */
   readonly inode?: number;
+  /** Whether another user may have forged `path`. Such a file is not exported. */
+  readonly isUnproven?: boolean;
 }
 
 // Only the tree's own entries appear in these directories; see native/homefs/home/temp-broker.h.
@@ -44,8 +46,8 @@ export function requestedExports(
 
 function exportsOf(files: readonly UsedFile[]): ExportedPath[] {
   const exports = mergeExports(
-    files.flatMap(({ path, use = '', inode }) =>
-      path === undefined ? [] : { path, access: accessFor(use), ...inodeField(inode) },
+    files.flatMap(({ path, use = '', inode, isUnproven = false }) =>
+      path === undefined || isUnproven ? [] : { path, access: accessFor(use), ...inodeField(inode) },
     ),
     [],
   );

@@ -32,7 +32,12 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
-import { compareFiles, identifyFiles, type FileComparison } from '../preflight/file-identity';
+import {
+  compareFiles,
+  identifyFiles,
+  isForeignMapping,
+  type FileComparison,
+} from '../preflight/file-identity';
 import { FOREIGN_PEER } from '../preflight/plan-descriptors';
 import { repeatRacedScan } from '../preflight/scan-races';
 import { brokenConnectionReason } from '../preflight/socket-queues';
@@ -295,9 +300,10 @@ export class TreeInspector {
     // homefs shows the home node's inode numbers. Any other FUSE mount, and SMB, may invent its own.
     const hasOwnNumbers = (mountId = -1): boolean =>
       /^(fuse(?!\.krg$)|cifs|smb3)/.test(mounts.get(mountId)?.type ?? '');
-    return facts.files.flatMap(({ path, use, inode: listed }, index) => {
+    return facts.files.flatMap(({ path, use, mapping, inode: listed }, index) => {
       const { inode = listed, mountId } = found[index] ?? {};
-      return inode === undefined ? [] : { path, use, inode: hasOwnNumbers(mountId) ? 0 : inode };
+      if (inode === undefined || (mapping !== undefined && isForeignMapping(mapping, mounts))) return [];
+      return { path, use, inode: hasOwnNumbers(mountId) ? 0 : inode };
     });
   }
 
