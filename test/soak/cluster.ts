@@ -20,11 +20,14 @@ const PROCESS_TIMEOUT_MS = 3000;
 const COMMAND_TIMEOUT_MS = 90_000;
 
 // The home node's disks are tmpfs mounts in a private mount namespace, in which the home node boots. The
-// disks thus survive a power loss, are invisible to the other nodes, and vanish with the test.
+// disks thus survive a power loss, are invisible to the other nodes, and vanish with the test. A checkout
+// ($3) below /var/tmp stays visible.
 const HOLD_DISKS = `set -e
   mount -t tmpfs -o size=512m,mode=700 lib "$1"
   mount -t tmpfs -o size=128m,mode=777 data "$2"
+  cd "$3"
   mount -t tmpfs -o size=512m,mode=1777 tmp /var/tmp
+  [ -d "$3" ] || mount --no-canonicalize --mkdir --rbind . "$3"
   echo ready; exec cat`;
 
 // Other programs may free space at any time, so the script keeps filling until the time is up.
@@ -75,7 +78,8 @@ export class SoakCluster {
       this.#configure(node);
     }
     const lib = join(nodePersistentDir(lab.name, HOME), 'krg');
-    this.#disks = new TestProcess('unshare', ['-m', 'sh', '-c', HOLD_DISKS, 'sh', lib, this.dataDirectory]);
+    const paths = [lib, this.dataDirectory, join(__dirname, '../..')];
+    this.#disks = new TestProcess('unshare', ['-m', 'sh', '-c', HOLD_DISKS, 'sh', ...paths]);
     await this.#disks.waitForOutput(/ready/);
     await Promise.all(NODES.map((node) => this.#boot(node)));
     await waitUntilConnected(lab, NODES);
