@@ -13,12 +13,16 @@ const millisecondsPerTest = {
 // The packages that ship only ES modules, which Jest cannot require without an experimental flag of Node.js.
 const ES_MODULES = '(@peculiar|asn1js|commander|fast-check|pure-rand)';
 
+// Jest runs the code in its cache. The default is a fixed path in /tmp, where any local user could plant code for root.
+const cacheDirectory = require('./scripts/jest/private-directory.cjs').privateDirectory('krg-jest');
+
 const needsPrivileges = { testRunner: '<rootDir>/scripts/jest/privileged-runner.cjs' };
 const setUp = ['<rootDir>/scripts/jest/timeouts.cjs'];
 
 const project = (name, testMatch, more = {}) => ({
   displayName: name,
   rootDir: __dirname,
+  cacheDirectory,
   testEnvironment: '<rootDir>/scripts/jest/environment.cjs',
   testEnvironmentOptions: { globalsCleanup: 'off' }, // the cleanup walks all global objects for every file
   testMatch,

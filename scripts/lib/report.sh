@@ -5,6 +5,7 @@
 # These scripts run as root, and all of them source this file. Without the flag, a SIGUSR1 from a confined
 # service would open a debugger in any Node.js process below the script (proto/inspector-signal.ts).
 export NODE_OPTIONS="${NODE_OPTIONS-} --inspect-port=[ff00::]:0"
+. "$(dirname "${BASH_SOURCE[0]}")/compile-cache.sh"
 
 # ok NAME TEXT: reports that the step NAME is already complete.
 ok() { printf '%-10s ok: %s\n' "$1" "$2"; }

@@ -2,10 +2,10 @@
 // lab (a virtual test cluster) has a separate disk, but the scratch directories are mounted on the home node,
 // so a test can share files with its processes.
 import { spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { findCgroup2Mount } from '../../agent/platform/linux/proc/proc';
+import { privateDirectory } from '../../scripts/jest/private-directory.cjs';
 
 // The cleanup scripts, which run when their stdin reaches EOF. Both ignore SIGTERM, so they survive the
 // termination of a whole test run. The first script also unmounts anything that a killed test has left
@@ -20,9 +20,7 @@ const REMOVE_CGROUP =
  * know the directory to mount when the lab starts.
  */
 export function scratchRoot(): string {
-  const root = join(tmpdir(), `krg-tests-${process.getuid?.() ?? 0}`);
-  mkdirSync(root, { recursive: true });
-  return root;
+  return privateDirectory('krg-tests');
 }
 
 /**

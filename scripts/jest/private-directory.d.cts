@@ -1,0 +1,2 @@
+// The types of private-directory.cjs, for the tests.
+export function privateDirectory(name: string, parent?: string): string;
