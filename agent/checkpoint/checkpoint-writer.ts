@@ -78,7 +78,7 @@ import { assertNoneKilled, type TreeFacts } from '../migration/preflight/tree-fa
 import { isServiceConnection } from '../platform/linux/sockets';
 import { tracedThreadReason } from '../migration/preflight/traced-threads';
 import { readWaits } from '../migration/source/thread-waits';
-import { countNotifyFilters } from '../migration/trees/nested-trees';
+import { notifyFiltersOf } from '../migration/trees/nested-trees';
 import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
 import { WarmWorkers } from '../platform/criu/warm-workers';
 import { assertTreeOwner } from '../platform/native/may-signal';
@@ -463,7 +463,7 @@ export class CheckpointWriter {
       imageUser: withHomeIds(agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
       hasInternetSockets: facts.internetSockets.length > 0,
-      hasShimFilter: countNotifyFilters(agent, root.outerPid) > 0,
+      hasShimFilter: notifyFiltersOf(agent, root) > 0,
       checkFilters: () => foreignFilterReason(agent, root, facts.processes),
       waits: threads,
       isLazy: false,

@@ -21,7 +21,7 @@ import {
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { CallRepairs, WaitedTime } from '../../platform/wire/control';
 import { callHelper, encodeRequest } from '../../platform/linux/helper-calls';
-import { sandboxOf } from '../trees/tree-sandbox';
+import { sandboxOf, type TreeSandbox } from '../trees/tree-sandbox';
 
 // open, connect, sendto, sendmsg, bind, clone, flock, creat, chroot, openat, unshare, sendmmsg and openat2 on x86-64
 const HELD_SYSCALLS: ReadonlySet<number> = new Set([2, 42, 44, 46, 49, 56, 73, 85, 161, 257, 272, 307, 437]);
@@ -85,8 +85,8 @@ export async function continueCutCalls(
   processes: readonly NodeProcess[],
   timeoutMs = TIMEOUT_MS,
 ): Promise<RepairedCalls> {
-  const sandbox = sandboxOf(agent, processes[0]);
   const { blocked, isComplete } = await readBlockedThreads(processes);
+  const sandbox = sandboxIfHeld(agent, processes[0], blocked);
   const deadlineMs = performance.now() + timeoutMs;
   let hasTimedOut = !isComplete;
   // Returns whether the helper has restarted a held call.
@@ -103,7 +103,7 @@ export async function continueCutCalls(
   let hasHeldCall = false;
   for (const [process, threads] of blocked) {
     const { outerPid, uid, stat } = process;
-    const mayBeHeld = sandbox?.hasFiles === true && threads.some(({ number }) => HELD_SYSCALLS.has(number));
+    const mayBeHeld = sandbox?.hasFiles === true && hasHeldSyscall(threads);
     const mayBeCut = threads.some((call) => hasTimeoutInMemory(call) || mayBeShort(outerPid, call));
     if (!mayBeHeld && !mayBeCut) continue;
     await recordSleepStarts(agent.sleepTimes, outerPid, threads, sleepStartsMs);
@@ -118,6 +118,19 @@ export async function continueCutCalls(
   }
   if (hasTimedOut) agent.journal.add('note', `${processes[0]?.pid}: ${REPAIR_TIMEOUT_MESSAGE}`);
   return { hasHeldCall, hasTimedOut, sleepStartsMs };
+}
+
+function hasHeldSyscall(threads: readonly BlockedThread[]): boolean {
+  return threads.some(({ number }) => HELD_SYSCALLS.has(number));
+}
+
+// The lookup is part of the downtime, and matters only if homefs may be holding a call.
+function sandboxIfHeld(
+  agent: Pick<AgentContext, 'cgroups' | 'guests'>,
+  root: NodeProcess | undefined,
+  blocked: ReadonlyMap<NodeProcess, readonly BlockedThread[]>,
+): TreeSandbox | undefined {
+  return blocked.values().some(hasHeldSyscall) ? sandboxOf(agent, root) : undefined;
 }
 
 /**

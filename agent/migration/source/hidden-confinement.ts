@@ -25,7 +25,7 @@ import {
   rememberLandlocked,
 } from '../../platform/native/confinement-probe';
 import { hasEnded } from '../preflight/tree-facts';
-import { countNotifyFilters, enclosingGuestOf } from '../trees/nested-trees';
+import { enclosingGuestOf, notifyFiltersOf } from '../trees/nested-trees';
 import { mayBeInHeldCall } from './cut-calls';
 import type { FrozenTree } from './frozen-trees';
 import { recordRunningWait, type ThreadWait } from './thread-waits';
@@ -212,10 +212,6 @@ function needsProbe(tid: number, notifyFilters: number, outsider: string | undef
 // Returns NaN for a process that has exited, or is in seccomp's strict mode.
 function countFilters(status: string | undefined): number {
   return Number(/^Seccomp:\t[02]\nSeccomp_filters:\t(\d+)$/m.exec(status ?? '')?.[1]);
-}
-
-function notifyFiltersOf(agent: Pick<AgentContext, 'cgroups' | 'guests'>, root: NodeProcess): number {
-  return root.kind === 'guest' ? countNotifyFilters(agent, root.outerPid) : 0;
 }
 
 // Returns the real UID, the real GID and the permitted capabilities in the text of /proc/PID/status.

@@ -40,7 +40,7 @@ import {
 } from '../common/choose-mode';
 import { pagesId } from '../../platform/native/native-link';
 import { endGuestProcess } from '../trees/end-process';
-import { countNotifyFilters, isTreeRoot, isTainted } from '../trees/nested-trees';
+import { notifyFiltersOf, withPinnedGuest, isTreeRoot, isTainted } from '../trees/nested-trees';
 import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import { checkAffinity } from '../preflight/node-affinity';
 import type { DirectSignals } from './direct-signals';
@@ -239,8 +239,9 @@ export class OutgoingMigrations {
     const owner = ownerOf(request);
     const stepTimer = new StepTimer(this.agent.peers.self.id);
     this.agent.table.refreshChanged();
-    const root = this.agent.table.byPid(ref.pid);
-    if (root === undefined) return refuse('process-exited', { pid: ref.pid });
+    const listed = this.agent.table.byPid(ref.pid);
+    if (listed === undefined) return refuse('process-exited', { pid: ref.pid });
+    const root = withPinnedGuest(this.agent, listed);
     const held = heldTree(this.frozen, ref.pid);
     const blocker = checkCanFreeze(this.agent, this.frozen, ref, root, held);
     if (blocker !== undefined) return { ok: false, error: blocker };
@@ -271,7 +272,7 @@ export class OutgoingMigrations {
       tree = beginFreezing(this.agent, this.frozen, ref, root, link, this.dumpDirectory(ref, candidate));
       tree.needsSafePoint = !force;
       warmUpLockTable(this.agent, root);
-      tree.pages = await connectSender(this.agent, tree.record.data);
+      await this.connect(tree, chosen.value);
       await measureSleeps(this.agent, processes);
       stepTimer.end('connect');
       await this.agent.failpoints.trigger('source-connected');
@@ -302,6 +303,13 @@ export class OutgoingMigrations {
       await tree?.socketHandover?.catch(() => undefined);
       await stopPrecopy(tree);
     }
+  }
+
+  // Unless pre-copy follows, the garbage collection before the freeze takes place now. A later collection would keep
+  // the program from a busy node's CPU just before the freeze, and so prolong the program's pause.
+  private async connect(tree: FrozenTree, { mode }: ModeChoice): Promise<void> {
+    if (mode !== 'precopy') expectDowntime(tree.record.pid);
+    tree.pages = await connectSender(this.agent, tree.record.data);
   }
 
   // Only the home node knows of a job's checkpoints. A tainted job uses homefs even at home.
@@ -453,7 +461,7 @@ export class OutgoingMigrations {
       imageUser: withHomeIds(this.agent.config, facts.user),
       usesInotify: facts.inotifyInstances.length > 0,
       hasInternetSockets: facts.internetSockets.length > 0,
-      hasShimFilter: countNotifyFilters(this.agent, root.outerPid) > 0,
+      hasShimFilter: notifyFiltersOf(this.agent, root) > 0,
       checkFilters: () => foreignFilterReason(this.agent, root, facts.processes),
       waits,
       isLazy: lazy.length > 0,

@@ -52,7 +52,7 @@ import { mappingLockReason } from './mapping-locks';
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
 import {
-  countNotifyFilters,
+  notifyFiltersOf,
   enclosingGuestOf,
   hasForeignPid,
   isNestedRoot,
@@ -402,7 +402,7 @@ export class TreeInspector {
       files: this.agent.files,
       reference: namespaceReferenceOf(this.agent, root),
       record: (process) => decodeSets(this.capabilityName(root.pid, process)),
-      notifyFilters: countNotifyFilters(this.agent, root.outerPid),
+      notifyFilters: notifyFiltersOf(this.agent, root),
       ...this.networkOptionsFor(root),
       isTainted: isTainted(this.agent, root),
       returnedStartTimeMs: this.returnedStartTimeMs(root),

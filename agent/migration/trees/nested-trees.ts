@@ -11,6 +11,9 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 
 type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid' | 'kind'>;
 
+/** The cgroup names of the results of `withPinnedGuest`. */
+const pinnedCgroups = new WeakMap<object, string>();
+
 /**
  * Returns the guest whose root is this process. The PID alone does not prove that relation: a guest outlives its
  * root while other processes of the guest remain, and another user's process can take the free PID meanwhile.
@@ -75,13 +78,26 @@ export function isTreeRoot(
 
 /**
  * Returns the guest whose cgroup contains the process. The process either migrated with that guest or was
- * forked by the guest.
+ * forked by the guest. Reads the cgroup afresh, unless `process` comes from `withPinnedGuest`.
  */
 export function enclosingGuestOf(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   process: Pick<NodeProcess, 'outerPid'>,
 ): EnclosingGuest | undefined {
-  return agent.guests.ofCgroup(agent.cgroups.nameOf(process.outerPid));
+  return agent.guests.ofCgroup(pinnedCgroups.get(process) ?? agent.cgroups.nameOf(process.outerPid));
+}
+
+/**
+ * Returns a copy of a guest's entry for which `enclosingGuestOf` no longer reads /proc. A dump looks up its root's
+ * guest about 40 times, and krg moves a process only within the guest's cgroup. Such a lookup does not show whether
+ * the process still exists.
+ */
+export function withPinnedGuest(agent: Pick<AgentContext, 'cgroups'>, process: NodeProcess): NodeProcess {
+  const name = process.kind === 'guest' ? agent.cgroups.nameOf(process.outerPid) : undefined;
+  if (name === undefined) return process;
+  const copy = { ...process };
+  pinnedCgroups.set(copy, name);
+  return copy;
 }
 
 /**
@@ -92,8 +108,19 @@ export function countNotifyFilters(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   outerPid: number,
 ): number {
-  const record = agent.guests.ofCgroup(agent.cgroups.nameOf(outerPid))?.record;
-  if (record?.hasKillFilter !== true && record?.hasShimFilter !== true) return 0;
+  if (!hasNotifyFilter(enclosingGuestOf(agent, { outerPid }))) return 0;
   // A local process with UID 0 can join a guest's cgroup, but not the guests' PID namespace.
   return readStatus(outerPid)?.nsPids.length === 1 ? 0 : 1;
+}
+
+/** Like `countNotifyFilters`, for an entry of the process table, which already names the PID namespace. */
+export function notifyFiltersOf(
+  agent: Pick<AgentContext, 'guests' | 'cgroups'>,
+  process: TreeProcess,
+): number {
+  return process.kind === 'guest' && hasNotifyFilter(enclosingGuestOf(agent, process)) ? 1 : 0;
+}
+
+function hasNotifyFilter(guest: EnclosingGuest | undefined): boolean {
+  return guest?.record.hasKillFilter === true || guest?.record.hasShimFilter === true;
 }

@@ -93,6 +93,13 @@ export const QUEUED_COMM = 'krgrun-queued';
  */
 export const SENTINEL_COMM = 'krg-sentinel';
 const DEPUTY_HELPER_COMMS: ReadonlySet<string> = new Set([SENTINEL_COMM, 'krg-locks']); // native/deputy/locks.c
+// The agent and these helpers run between most refreshes, but only their existence matters, so they are not reread.
+// A helper does not qualify if its UID matters, or if it forks children that execute other programs.
+const PERMANENT_HELPER_COMMS: ReadonlySet<string> = new Set([
+  'krg-init',
+  'krg-proc-reader',
+  'krg-pages-root',
+]);
 
 /** A snapshot of the node's processes, which `refresh` and `refreshChanged` update. Parent links form no cycle. */
 export class ProcessTable {
@@ -523,9 +530,8 @@ function keepIfIdle(old: NodeProcess | undefined, current: NodeProcess): NodePro
   return isIdle && isDeepStrictEqual(old, current) ? old : current;
 }
 
-// The agent and krg-init run every second, but only their existence matters, so they are not reread.
 function isPermanentKrgProcess({ outerPid, kind, stat }: NodeProcess): boolean {
-  return outerPid === process.pid || (kind === 'krg' && stat.comm === 'krg-init');
+  return outerPid === process.pid || (kind === 'krg' && PERMANENT_HELPER_COMMS.has(stat.comm));
 }
 
 /** Whether a process is a krgrun that sleeps in the queue, or claims to be. */
