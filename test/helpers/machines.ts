@@ -11,8 +11,9 @@ import { scratchDirectory } from './scratch';
 
 /** A persistent cache outside the source tree, because bootstrapping Debian takes minutes. */
 const CACHE = '/var/cache/krg-tests';
-// Packages that every normal Debian installation has, but debootstrap's minbase variant lacks.
-const PACKAGES = 'systemd,systemd-sysv,dbus,libpam-systemd,libkmod2,procps,iproute2,nftables';
+// Packages that every normal Debian installation has, but debootstrap's minbase variant lacks. The package also
+// depends on libatomic1 for Node.js 26, and the machines have no apt sources.
+const PACKAGES = 'systemd,systemd-sysv,dbus,libpam-systemd,libkmod2,procps,iproute2,nftables,libatomic1';
 const MACHINE_SETUP = [
   'useradd -m -s /bin/bash alice',
   // these timers take dpkg's lock at unpredictable times
