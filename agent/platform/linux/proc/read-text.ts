@@ -1,9 +1,10 @@
 // Reads small /proc files through one shared buffer. readFileSync allocates 64 KiB for each such file, which
 // is expensive for an agent that reads hundreds of files per second.
 import { closeSync, openSync, readSync } from 'node:fs';
+import { isMainThread } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../../proto/errors';
-import { mainThreadLimit, TooLargeForMainThread } from '../../daemon/worker-jobs';
+import { TooLargeForMainThread } from '../../daemon/worker-jobs';
 import { openProcFile } from './private-procfs';
 
 /** `names` decodes UTF-8 and escapes all other bytes, as in byte-text.ts. */
@@ -105,11 +106,12 @@ export function readProcTable(path: string, maxBytes: number): string | undefine
 
 // The kernel walks a table of sockets from its start for each page, so the time for a read grows quadratically.
 // Each of a user's parallel requests repeats the read.
-const MAX_TABLE_BYTES = 256 << 10;
+// A worker needs a limit too, because Node.js aborts the whole agent if one large allocation exceeds a worker's heap.
+const MAX_TABLE_BYTES = isMainThread ? 256 << 10 : 16 << 20;
 
 /** Reads a table of sockets. @throws {TooLargeForMainThread} if the table exceeds `MAX_TABLE_BYTES` */
 export function requireProcTable(path: string): string {
-  const text = readProcTable(path, mainThreadLimit(MAX_TABLE_BYTES));
+  const text = readProcTable(path, MAX_TABLE_BYTES);
   if (text !== undefined) return text;
   throw new TooLargeForMainThread(
     refusal('kernel-table-too-large', { path, mib: MAX_TABLE_BYTES / 2 ** 20 }),
