@@ -142,7 +142,9 @@ export class HostedTask {
   }
 
   receive(message: TaskMessage): void {
-    if (!this.isClosed && !this.isRefused) this.commandHandlers[message.kind]?.(message);
+    // The peer chooses `kind`, which must not select an inherited property such as `constructor`.
+    if (this.isClosed || this.isRefused || !Object.hasOwn(this.commandHandlers, message.kind)) return;
+    this.commandHandlers[message.kind]?.(message);
   }
 
   // Starts the runner and evaluates the program before the state arrives, to minimize the downtime.
