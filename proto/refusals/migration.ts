@@ -456,6 +456,14 @@ export const MIGRATION_REFUSALS = {
     summary: "The list of a tree's files is too long for the sandbox on an untrusted node.",
     remedy: 'Choose a trusted node, or try again when the tree has fewer open files.',
   },
+  'file-not-exportable': {
+    kind: 'not-permitted',
+    message: ({ path }: { path: string }) =>
+      `the tree holds ${path} outside its working directory, and an untrusted node would get more access than the descriptor or mapping gives`,
+    summary:
+      'The tree holds a directory, or a file that its opener may be unable to read, outside its exports.',
+    remedy: 'Choose a trusted node, or try again when the program has closed the directory or file.',
+  },
   'too-many-tainted-orphans': {
     kind: 'not-permitted',
     message: ({ pid, count }: { pid: number; count: number }) =>

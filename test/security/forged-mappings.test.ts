@@ -77,12 +77,12 @@ test("refuses a mapping that has only the attributes of a private file, and not 
 });
 
 // The file may still lie in a private directory.
-test('accepts such a mapping of a world-readable file, but does not export the file', async () => {
+test('does not export a world-readable file for such a mapping', async () => {
   chmodSync(key, 0o644);
-  expect(await identifyMappingsAfter(IMITATE)).not.toContain(key);
+  await expect(identifyMappingsAfter(IMITATE)).rejects.toThrow(`holds ${key} outside its working directory`);
 });
 
-// A guest's files have no identities, so its node omits such mappings from the list of files to export.
+// A guest's files have no identities, so its node marks such mappings in the list of files to export.
 test.each([
   ['true', false],
   [IMITATE, true],

@@ -334,8 +334,8 @@ test('grants a tainted tree no lock on a directory, on any node', async () => {
 }, 90_000);
 
 test('hands the file server no descriptor of a lock outside the writable exports', async () => {
-  // The shell inherits a locked directory from flock, which stays at home.
-  const shell = await startShell('flock .. krgrun --home --allow-untrusted');
+  // The shell inherits a locked public directory from flock, which stays at home.
+  const shell = await startShell('flock /usr/share krgrun --home --allow-untrusted');
   await shell.run('exec 7<../private 8>lock; flock 7; flock 8');
   expect(await migrationOutcome(shell.pid, 'n2')).toMatch(/exclusive lock on .srv.anna.private/);
   await shell.run('flock -s 7');
@@ -351,9 +351,11 @@ test('hands the file server no descriptor of a lock outside the writable exports
   );
   await hostile.run('hostile.finish()');
   expect(await outcome).toBe('migrated');
-  expect(new Set(held.match(/^\/srv.*/gm))).toEqual(new Set(['/srv/anna/job/lock']));
+  expect(new Set(held.match(/^\/(srv|usr\/share).*/gm))).toEqual(new Set(['/srv/anna/job/lock']));
   expect(
-    await onHome('cd /srv/anna; for f in . private job/lock; do flock -n $f true || echo held; done'),
+    await onHome(
+      'cd /srv/anna; for f in /usr/share private job/lock; do flock -n $f true || echo held; done',
+    ),
   ).toBe('held\nheld\nheld');
 }, 120_000);
 
@@ -612,19 +614,45 @@ test.each([
   expect(await migrationOutcome(shell.pid, 'n1')).toBe('migrated');
 });
 
-test('exports an open directory as read-only, and keeps working directories below it writable', async () => {
-  await onHome(`cd /srv; mkdir -m 700 data data/first data/second; echo DATA >data/input
-    chmod 600 data/input; chown -R ${ANNA} data`);
-  const first = await startShell('krgrun --allow-untrusted --node n2', '/srv/data/first');
-  const second = await startShell('krgrun --home --allow-untrusted', '/srv/data/second');
-  await second.run('exec 7<.. 8<.');
-  const script = 'echo x >new && echo x >$PWD/new && cat /srv/data/input; echo x >/srv/data/planted';
-  for (const node of ['n2', 'n1']) {
-    await migrateTo(lab, second.pid, node);
-    expect(await second.run(script)).toMatch(/^DATA\n.*Read-only file system$/);
-    expect(await first.run(script)).toMatch(/^.*input: Permission denied\n.*Permission denied$/);
-  }
-}, 90_000);
+// Another user could have passed such a descriptor to the program, without being able to read the private files.
+describe('a descriptor that shows less than its export would', () => {
+  const openWith = (flags: string): string =>
+    `python3 -c 'import os, sys; os.dup2(os.open(sys.argv[1], os.${flags}), 7); os.execvp(sys.argv[2], sys.argv[2:])'`;
+
+  beforeAll(() =>
+    onHome(`mkdir -p /srv/data/job/inner; cd /srv/data; echo CANARY | tee key job/inner/key >drop
+      chmod 600 key job/inner/key; chmod 622 drop; chown -R ${ANNA} .`),
+  );
+
+  test.each([
+    ['/srv/data/key', 'O_PATH'],
+    ['/srv/data', 'O_PATH'],
+    ['/srv/data', 'O_RDONLY'],
+    ['/srv/data/drop', 'O_WRONLY'],
+  ])('keeps a tree from an untrusted node, at home and as a guest: %s with %s', async (path, flags) => {
+    const shell = await startShell(
+      `${openWith(flags)} ${path} krgrun --home --allow-untrusted`,
+      '/srv/data/job',
+    );
+    expect(await migrationOutcome(shell.pid, 'n2')).toMatch(refusalText('file-not-exportable', path));
+    await migrateTo(lab, shell.pid, 'n3');
+    expect(await migrationOutcome(shell.pid, 'n2')).toMatch(refusalText('file-not-exportable', path));
+  });
+
+  test('keeps a program from starting on an untrusted node', async () => {
+    const launch = `${openWith('O_PATH')} /srv/data/key krgrun --allow-untrusted --node n2 cat /srv/data/key`;
+    const { stdout, stderr } = await asUser(lab, 'n1', `cd /srv/data/job; ${launch}`);
+    expect(stdout).toBe('');
+    expect(stderr).toContain('[file-not-exportable]');
+  });
+
+  test('does not matter inside the working directory', async () => {
+    const shell = await startShell('krgrun --home --allow-untrusted', '/srv/data/job');
+    await shell.run('exec 7<inner 8<. 9</usr/lib');
+    await migrateTo(lab, shell.pid, 'n2');
+    expect(await shell.run('cat /proc/self/fd/7/key /srv/data/key')).toMatch(/^CANARY\n.*Permission denied$/);
+  });
+});
 
 describe('a tainted tree at home', () => {
   async function startTainted(): Promise<Shell> {

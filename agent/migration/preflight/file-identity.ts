@@ -20,7 +20,7 @@ import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { networkFsIdentity } from '../sandbox/shared-mounts';
 import { readBuildId } from './elf';
 import { isSameMappedFile } from './overlays';
-import { provenAccess, type TreeFile } from './tree-files';
+import { mayBeUnreadableToOpener, provenAccess, type TreeFile } from './tree-files';
 
 const MAX_CACHED_FINGERPRINTS = 4096;
 const PERMISSION_BITS = 0o7777;
@@ -75,7 +75,8 @@ export async function identifyFiles(
   const existing = wanted.flatMap((file, index) => {
     const stat = found[index];
     if (stat === undefined || (stat.path !== file.path && stat.inode !== file.inode)) return [];
-    return [{ ...file, stat, access: provenAccess(file, stat, mountView.mounts.get(stat.mountId)?.device) }];
+    const access = provenAccess(file, stat, mountView.mounts.get(stat.mountId)?.device);
+    return [{ ...file, stat, access, isUnproven: mayBeUnreadableToOpener(file) }];
   });
   // A user chooses the path of such a directory, which root would then look up and open.
   const foreign = existing.find(
@@ -92,7 +93,7 @@ export async function identifyFiles(
     isRegular(stat.mode) && !isWritten(use);
   const content = await readFingerprints(existing.filter(isCompared), lookup);
   const remaining = existing.filter((file) => !isCompared(file) || content.has(file.procPath));
-  return remaining.map(({ path, use, access, procPath, stat }) => ({
+  return remaining.map(({ path, use, access, procPath, stat, isUnproven }) => ({
     path,
     use,
     access,
@@ -104,7 +105,7 @@ export async function identifyFiles(
     uniqueId: stat.uniqueId ?? '',
     fileSystem: fileSystemOf(stat, mountView),
     contentId: content.get(procPath) ?? '',
-    isUnproven: unproven.has(path),
+    isUnproven: isUnproven || unproven.has(path),
   }));
 }
 

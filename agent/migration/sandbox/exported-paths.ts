@@ -12,7 +12,7 @@ export interface UsedFile {
   readonly use?: string;
   /** The inode number on the home node, or 0 if unknown. No other file at `path` is exported. */
   readonly inode?: number;
-  /** Whether another user may have forged `path`. Such a file is not exported. */
+  /** Whether whoever opened or mapped the file may have been unable to read the file at `path`. */
   readonly isUnproven?: boolean;
 }
 
@@ -24,11 +24,11 @@ const WRITING_USES = new Set(['cwd', 'open-cwd', 'written', 'appended', 'shared'
 
 /**
  * Returns the exports to request for a process tree. Ancestors come first, so that a file in an exported
- * directory needs no mount of its own, and a read-only directory hides no writable export.
+ * directory needs no mount of its own.
  *
  * @param inherited the exports of the tree's previous restricted sandbox. An untrusted node has controlled such
  *   a tree, so the tree's `files` do not count, and each path must still lead to the same inode.
- * @throws {RefusalError} if the tree's files need more than 1 MiB in a record
+ * @throws {RefusalError} if the tree's files need more than 1 MiB in a record, or one of them must not be exported
  */
 export function requestedExports(
   publicDirectories: readonly string[],
@@ -37,20 +37,39 @@ export function requestedExports(
 ): ExportedPath[] {
   const request = (access: ExportedPath['access'], paths: readonly string[]): ExportedPath[] =>
     paths.map((path) => ({ path, access }));
-  const own = inherited ?? exportsOf(files);
+  const own = inherited ?? exportsOf(files, publicDirectories);
   return mergeExports(
     request('READ_ONLY', publicDirectories),
     ancestorsFirst([...request('PATH_ONLY', TEMP_DIRECTORIES), ...own]),
   );
 }
 
-function exportsOf(files: readonly UsedFile[]): ExportedPath[] {
+// Another user may have passed any descriptor to the tree, and the file server acts with the credentials of the tree's
+// user. An export must therefore reveal no more than the descriptor has shown to its opener. The descriptor of a
+// directory shows none of the files inside.
+function isExportable({ use, isUnproven = false }: UsedFile): boolean {
+  return use !== 'directory' && !isUnproven;
+}
+
+function exportsOf(files: readonly UsedFile[], publicDirectories: readonly string[]): ExportedPath[] {
   const exports = mergeExports(
-    files.flatMap(({ path, use = '', inode, isUnproven = false }) =>
-      path === undefined || isUnproven ? [] : { path, access: accessFor(use), ...inodeField(inode) },
-    ),
+    files
+      .filter(isExportable)
+      .flatMap(({ path, use = '', inode }) =>
+        path === undefined
+          ? []
+          : {
+              path,
+              access: WRITING_USES.has(use) ? ('WRITABLE' as const) : ('READ_ONLY' as const),
+              ...inodeField(inode),
+            },
+      ),
     [],
   );
+  const isCovered = createAncestorCheck([...publicDirectories, ...exports.map(({ path }) => path)]);
+  for (const { path } of files.filter((file) => !isExportable(file)))
+    if (path !== undefined && !isCovered(path) && !TEMP_DIRECTORIES.includes(path))
+      throw new RefusalError(refusal('file-not-exportable', { path }));
   let bytes = 0;
   if (exports.some((item) => (bytes += Buffer.byteLength(JSON.stringify(item))) > MAX_LIST_BYTES))
     throw new RefusalError(
@@ -62,11 +81,6 @@ function exportsOf(files: readonly UsedFile[]): ExportedPath[] {
 // A number above 2^53 has lost its low bits, and cannot be compared.
 function inodeField(inode = 0): Pick<ExportedPath, 'inode'> {
   return inode !== 0 && Number.isSafeInteger(inode) ? { inode: String(inode) } : {};
-}
-
-function accessFor(use: string): ExportedPath['access'] {
-  if (WRITING_USES.has(use)) return 'WRITABLE';
-  return use === 'directory' ? 'READABLE' : 'READ_ONLY';
 }
 
 function ancestorsFirst(exports: readonly ExportedPath[]): ExportedPath[] {
@@ -90,9 +104,14 @@ export function mergeExports(
  * untrusted node chooses the number of exports, by creating temporary files, so the predicate scans no list.
  */
 export function createExportCheck(exportedPaths: readonly ExportedPath[]): (path: string) => boolean {
-  const writable = new Set(
+  return createAncestorCheck(
     exportedPaths.filter(({ access }) => access === 'WRITABLE').map(({ path }) => path),
   );
-  const depths = [...new Set(Array.from(writable, (path) => path.split('/').length))];
-  return (path) => depths.some((depth) => writable.has(path.split('/', depth).join('/')));
+}
+
+// Returns a predicate for whether a path is one of `paths`, or lies below one of them other than `/`.
+function createAncestorCheck(paths: readonly string[]): (path: string) => boolean {
+  const ancestors = new Set(paths);
+  const depths = [...new Set(Array.from(ancestors, (path) => path.split('/').length))];
+  return (path) => depths.some((depth) => ancestors.has(path.split('/', depth).join('/')));
 }

@@ -90,6 +90,7 @@ import { gatherTreeFacts } from '../preflight/large-trees';
 import { memoryPolicyReason } from '../preflight/memory-policies';
 import { followHeldFiles } from '../preflight/replaced-files';
 import { revokedAccessReason } from '../preflight/revoked-access';
+import { mayBeUnreadableToOpener } from '../preflight/tree-files';
 import { tracedThreadReason } from '../preflight/traced-threads';
 import { watchedFileReason } from '../preflight/watched-files';
 import { directoryFingerprints, unsafePointReason, unsafePointWhileLocking } from '../preflight/safe-points';
@@ -300,10 +301,12 @@ export class TreeInspector {
     // homefs shows the home node's inode numbers. Any other FUSE mount, and SMB, may invent its own.
     const hasOwnNumbers = (mountId = -1): boolean =>
       /^(fuse(?!\.krg$)|cifs|smb3)/.test(mounts.get(mountId)?.type ?? '');
-    return facts.files.flatMap(({ path, use, mapping, inode: listed }, index) => {
-      const { inode = listed, mountId } = found[index] ?? {};
-      if (inode === undefined || (mapping !== undefined && isForeignMapping(mapping, mounts))) return [];
-      return { path, use, inode: hasOwnNumbers(mountId) ? 0 : inode };
+    return facts.files.flatMap((file, index) => {
+      const { path, use, mapping } = file;
+      const { inode = file.inode, mountId } = found[index] ?? {};
+      const isUnproven =
+        mapping === undefined ? mayBeUnreadableToOpener(file) : isForeignMapping(mapping, mounts);
+      return inode === undefined ? [] : { path, use, inode: hasOwnNumbers(mountId) ? 0 : inode, isUnproven };
     });
   }
 

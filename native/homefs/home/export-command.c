@@ -34,7 +34,6 @@
 
 #define WRITABLE EXPORT__ACCESS__WRITABLE
 #define READ_ONLY EXPORT__ACCESS__READ_ONLY
-#define READABLE EXPORT__ACCESS__READABLE
 #define PATH_ONLY EXPORT__ACCESS__PATH_ONLY
 
 enum { MAX_REQUEST_BYTES = 16 << 20 };
@@ -198,7 +197,7 @@ static bool mount_export(int source, const struct stat *file, Export__Access acc
     if (is_public(file, access)) attributes = PUBLIC_MOUNT_ATTRIBUTES;
     int mount = clone_mount(source, "", true);
     return mount >= 0 && restrict_mount(mount, attributes | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV, true) &&
-           ((S_ISDIR(file->st_mode) && access != READABLE) || relax_mount(mount, MOUNT_ATTR_NODIRATIME)) &&
+           (S_ISDIR(file->st_mode) || relax_mount(mount, MOUNT_ATTR_NODIRATIME)) &&
            attach_mount(mount, dup(mount_point));
 }
 

@@ -14,14 +14,24 @@ const FILES = [
   { path: '/home/anna/log', use: 'appended' },
   { path: '/home/anna/input', use: 'read' },
   { path: '/srv/job', use: 'cwd' },
-  { path: '/srv', use: 'directory' },
+  { path: '/srv/job/data', use: 'directory' },
+  { path: '/tmp', use: 'directory' },
+  { path: '/usr/lib/libc.so', use: 'mapped', isUnproven: true },
 ];
 
 test('requests write access only to working directories and to files that are open for writing', () => {
   expect(requestedExports(['/usr'], FILES, undefined).map(formatExport)).toEqual([
-    ...['r:0:/usr', 'p:0:/tmp', 'r:0:/srv', 'p:0:/var/tmp', 'p:0:/dev/shm', 'w:0:/srv/job'],
+    ...['r:0:/usr', 'p:0:/tmp', 'p:0:/var/tmp', 'p:0:/dev/shm', 'w:0:/srv/job'],
     ...['w:0:/home/anna/log', 'r:0:/home/anna/input', 'r:0:/home/anna/bin/solver'],
   ]);
+});
+
+test.each([
+  { path: '/srv', use: 'directory' },
+  { path: '/tmp/private', use: 'directory' },
+  { path: '/srv/jobs/key', use: 'read', isUnproven: true },
+])('refuses $path, whose export would reveal more than its descriptor', (file) => {
+  expect(() => requestedExports(['/usr'], [...FILES, file], undefined)).toThrow(`holds ${file.path} outside`);
 });
 
 test('ignores the open files of a tree that has been restricted before', () => {
