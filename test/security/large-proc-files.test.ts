@@ -3,21 +3,25 @@
 // cannot fill the agent's memory with such files. Needs no lab.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, realpathSync, renameSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { serialize } from 'node:v8';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { ViewSource } from '../../agent/api/procfs/node-view';
+import { isMemoryScarce } from '../../agent/cluster/rpc/heap-guard';
 import { cacheLinks, DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
 import { readMaps } from '../../agent/migration/preflight/tree-facts';
 import { killUnreachablePages } from '../../agent/migration/recovery/leftovers';
 import { SchedulerRequests } from '../../agent/scheduling/balancing/scheduler-requests';
+import { gatherLaunchFacts } from '../../agent/scheduling/remote-exec/describe-program';
+import { LaunchQuota } from '../../agent/scheduling/remote-exec/launch-quota';
 import { readMounts, readStat } from '../../agent/platform/linux/proc/proc';
-import type { NodeProcess } from '../../agent/platform/linux/process-table';
+import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
 import { readLazyProcesses } from '../../agent/platform/criu/lazy-pages';
 import { readOtherSockets } from '../../agent/platform/linux/sockets';
@@ -30,6 +34,11 @@ import type { RefusalError } from '../../proto/errors';
 import { scratchDirectory } from '../helpers/scratch';
 
 jest.setTimeout(60_000);
+// heap-guard.test.ts fills a real heap.
+jest.mock<object>('../../agent/cluster/rpc/heap-guard', () => ({
+  ...jest.requireActual<object>('../../agent/cluster/rpc/heap-guard'),
+  isMemoryScarce: jest.fn(() => false),
+}));
 
 const MAX_READ_BYTES = 256 << 10;
 const files = new UserFiles(join(__dirname, '../../native/build'));
@@ -275,6 +284,51 @@ file = os.open('file', os.O_RDONLY | os.O_CREAT)`;
     await expect(checkIn(processes, 0)).rejects.toThrow('too many files, mappings or sockets');
     await checkIn(processes, -1);
     await checkIn(hogs.slice(-2), 0); // the other forks have exited
+  });
+
+  test('a scan keeps none of the paths that a rename has lengthened since they were cached', async () => {
+    const pid = await start(`os.mkdir('short')
+for name in range(900): os.open(f'short/{name}', os.O_RDONLY | os.O_CREAT)`);
+    const holders = entriesOf(pid, 2003);
+    const scan = async (path: string): Promise<DescriptorIndex> => {
+      const index = new DescriptorIndex({ files, table: { all: () => holders } } as never);
+      expect(await index.linksHeldOutside([path, `${path}x`], new Set())).toEqual(new Set([path]));
+      return index;
+    };
+    const top = realpathSync(scratch.path);
+    await scan(`${top}/short/1`);
+    const deep = `${top}${`/${'e'.repeat(250)}`.repeat(15)}`;
+    mkdirSync(deep, { recursive: true });
+    renameSync(`${top}/short`, `${deep}/long`);
+    const kept = await (await scan(`${deep}/long/1`))['scan'];
+    expect(serialize(kept?.holders).length).toBeLessThan(900 * 200);
+  });
+
+  test.each([
+    ['descriptors', DESCRIPTORS, holdsPipe],
+    ['shared mappings', MAPPINGS, sharesMemory],
+  ])('the scan of all %s ends if parallel scans have filled the heap', async (_, code, check) => {
+    const [holder] = entriesOf(await start(code), 2004) as [NodeProcess];
+    jest.mocked(isMemoryScarce).mockReturnValueOnce(true);
+    const index = new DescriptorIndex({ files, table: { all: () => [holder] } } as never);
+    await expect(check(index, holder)).rejects.toThrow("the agent's free memory");
+  });
+
+  test("a remote exec charges its descriptors to the user's quota", async () => {
+    const [entry] = entriesOf(await start(DESCRIPTORS), 0);
+    const launcher = { ...entry, kind: 'local', pid: 65_536 + 1000 } as NodeProcess;
+    const cgroups = { recordAt: () => '', pathOf: () => undefined };
+    const agent = { files, cgroups, table: ProcessTable.snapshotOf([launcher]) };
+    const result = await new LaunchQuota().during(0, (reserve) => {
+      reserve(28 << 20); // leaves 4 MiB
+      return gatherLaunchFacts(
+        agent as never,
+        launcher,
+        { connection: -1, caller: { uid: 0 } } as never,
+        reserve,
+      );
+    });
+    expect(result).toMatchObject({ error: { code: 'launch-quota-exceeded' } });
   });
 
   test("the mappings of a tree's processes are limited in total", async () => {

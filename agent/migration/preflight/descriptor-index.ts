@@ -1,6 +1,7 @@
 // An index of the open file descriptors of all processes on this node. The preflight, the read-only check
 // that a process tree can migrate, uses the index to find the pipes, sockets and open files that a tree
 // shares with outside processes.
+import { hash } from 'node:crypto';
 import type { ProcessFd } from '../../platform/native/channel';
 import { compareOpenFiles, type DescriptorRef } from '../../platform/native/open-files';
 import {
@@ -18,7 +19,13 @@ import { terminalIndex } from '../../platform/linux/terminal';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import type { UserFiles } from '../../platform/native/user-files';
 import { LongDescriptorLists } from './long-descriptor-lists';
-import { assertNoDescriptorGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
+import {
+  assertMemoryForScan,
+  assertNoDescriptorGaps,
+  assertScanned,
+  ScanCache,
+  type ScanGaps,
+} from './scan-cache';
 import { SharedResources } from './shared-resources';
 import { descriptorKey, isSocket } from './plan-descriptors';
 import { liveThreadOf } from './process-limits';
@@ -29,6 +36,8 @@ import { UserSet } from '../../platform/linux/subordinate-ids';
 // /dev (but including /dev/shm). The index also tracks terminals, and the links in unnamed-objects.ts.
 const SHAREABLE_LINK_PATTERN = /^(pipe:\[|socket:\[|\/(?!dev\/(?!shm\/)|proc\/))/;
 const TERMINAL_LINK_PATTERN = /^\/dev\/(pts\/\d+|tty)$/;
+const MAX_KEY_LENGTH = 64; // see `keyOfLink`
+const DESCRIPTORS_PER_MEMORY_CHECK = 256;
 const LOOKUP_BATCH_SIZE = 256; // paths per request to krg-user-files
 
 interface NetworkSockets {
@@ -51,6 +60,7 @@ interface Dependencies {
 type Holders = ReadonlyMap<string, readonly DescriptorRef[]>;
 
 interface Scan {
+  /** By `keyOfLink`. */
   readonly holders: Map<string, DescriptorRef[]>;
   /**
    * The cached descriptors of named files, which are not in `holders` yet. Renaming or deleting a file changes
@@ -60,6 +70,7 @@ interface Scan {
   readonly unverified: DescriptorRef[];
   /** The ID under which each process appears in `holders`, from `liveThreadOf`. */
   readonly liveThreads: Map<NodeProcess, number>;
+  descriptorCount: number;
 }
 
 /**
@@ -114,7 +125,7 @@ export class DescriptorIndex {
     const holders = await this.allHolders(wanted.some(isPath));
     assertScanned(this.omittedUsers, this.processes, treePids);
     assertNoDescriptorGaps(this.gaps, this.processes, treePids);
-    return new Map(wanted.map((link) => [link, holders.get(link) ?? []]));
+    return new Map(wanted.map((link) => [link, holders.get(keyOfLink(link)) ?? []]));
   }
 
   async linksHeldOutside(links: Iterable<string>, treePids: ReadonlySet<number>): Promise<Set<string>> {
@@ -173,13 +184,16 @@ export class DescriptorIndex {
   // Maps each descriptor to an identifier of its open file description. Descriptors of one description have
   // the same link in every process, so only links that several processes hold need comparing.
   private async classifyOpenFiles(): Promise<Map<string, string>> {
-    const groups = [...(await this.allHolders(true))]
+    const holders = await this.allHolders(true);
+    assertMemoryForScan();
+    const groups = [...holders]
       .filter(
         ([link, holdersOfLink]) =>
           isPath(link) && holdersOfLink.some((holder) => holder.outerPid !== holdersOfLink[0]?.outerPid),
       )
       .map(([, holdersOfLink]) => holdersOfLink);
     const found = await compareOpenFiles(this.agent.files, groups);
+    assertMemoryForScan();
     return new Map(
       groups.flatMap((group, index) =>
         group.map((holder, at): [string, string] => [
@@ -209,7 +223,8 @@ export class DescriptorIndex {
       const { outerPid = 0, uid = 0 } = byPid.get(candidate.pid) ?? {};
       const { fd, link } = candidate.fd;
       const key = `${uid} ${link}`;
-      const groups = this.objectHolders.get(key) ?? this.groupByObject(holders.get(link) ?? [], uid);
+      const groups =
+        this.objectHolders.get(key) ?? this.groupByObject(holders.get(keyOfLink(link)) ?? [], uid);
       this.objectHolders.set(key, groups);
       const group = (await groups).get(keyOf({ outerPid, fd })) ?? [];
       if (!checked.has(group) && group.some((other) => !treePids.has(other.outerPid))) return candidate;
@@ -360,7 +375,7 @@ async function scanDescriptors(
     if (!Array.isArray(all)) gaps.set(process, all);
     else if (!cacheLinks(process, all)) omittedUsers.add(process.uid);
   };
-  const scan: Scan = { holders: new Map(), unverified: [], liveThreads: new Map() };
+  const scan: Scan = { holders: new Map(), unverified: [], liveThreads: new Map(), descriptorCount: 0 };
   const timeSlice = new TimeSlice();
   for (const process of processes.filter((other) => !isHomefs(other))) {
     await timeSlice.yieldIfExpired();
@@ -371,19 +386,25 @@ async function scanDescriptors(
     if (needsRead && !cacheFirstLinks(process, tid)) omittedUsers.add(process.uid);
     const isLong = partlyListed.has(process) && !omittedUsers.has(process.uid);
     if (isLong) await cacheAllLinks(process, tid);
-    for (const { link, fd } of linkCache.get(process) ?? []) {
-      const holder = { outerPid: tid, fd };
-      if ((wasCached || isLong) && isPath(link)) scan.unverified.push(holder);
-      else addHolder(scan, link, holder);
-    }
+    addCachedLinks(scan, process, tid, wasCached || isLong);
   }
   return scan;
 }
 
+function addCachedLinks(scan: Scan, process: NodeProcess, tid: number, mustVerifyPaths: boolean): void {
+  for (const { link, fd } of linkCache.get(process) ?? []) {
+    if (++scan.descriptorCount % DESCRIPTORS_PER_MEMORY_CHECK === 0) assertMemoryForScan();
+    const holder = { outerPid: tid, fd };
+    if (mustVerifyPaths && isPath(link)) scan.unverified.push(holder);
+    else addHolder(scan, link, holder);
+  }
+}
+
 async function verifyPaths(scan: Scan): Promise<Holders> {
   const timeSlice = new TimeSlice();
-  for (const holder of scan.unverified.splice(0)) {
+  for (const [index, holder] of scan.unverified.splice(0).entries()) {
     await timeSlice.yieldIfExpired();
+    if (index % DESCRIPTORS_PER_MEMORY_CHECK === 0) assertMemoryForScan();
     const link = readProcLink(holder.outerPid, `fd/${holder.fd}`) ?? '';
     if (isPath(link)) addHolder(scan, link, holder);
   }
@@ -391,9 +412,18 @@ async function verifyPaths(scan: Scan): Promise<Holders> {
 }
 
 function addHolder({ holders }: Scan, link: string, holder: DescriptorRef): void {
-  const others = holders.get(link);
-  if (others === undefined) holders.set(link, [holder]);
+  const key = keyOfLink(link);
+  const others = holders.get(key);
+  if (others === undefined) holders.set(key, [holder]);
   else others.push(holder);
+}
+
+// Replaces a long path with its digest, which is a path to `isPath` but equals no link. The cache has charged each path
+// by its former length, and one rename can make all of a user's paths 4 KiB long.
+function keyOfLink(link: string): string {
+  if (link.length <= MAX_KEY_LENGTH || !isPath(link)) return link;
+  // UTF-8 would merge the lone surrogates that stand for invalid bytes (byte-text.ts).
+  return `/\0${hash('sha256', Buffer.from(link, 'utf16le'), 'base64')}`;
 }
 
 function isPath(link: string): boolean {

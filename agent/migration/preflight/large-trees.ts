@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { deserialize } from 'node:v8';
 import type { CapabilityRecord } from '../../../proto/capability-cgroup';
 import { refusal, RefusalError } from '../../../proto/errors';
-import { isMemoryScarce } from '../../cluster/rpc/heap-guard';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { TooLargeForMainThread } from '../../platform/daemon/worker-jobs';
 import { WorkerPool } from '../../platform/daemon/worker-pool';
@@ -13,6 +12,7 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import { isKnownLandlocked } from '../../platform/native/confinement-probe';
 import { relayQuery } from '../../platform/native/relayed-files';
+import { assertMemoryForScan } from './scan-cache';
 import {
   gatherGuestFacts,
   gatherLocalFacts,
@@ -79,8 +79,7 @@ export async function gatherTreeFacts(
 ): Promise<TreeFacts> {
   const facts = await gatherFactsAnywhere(root, context, channelKeys, onLarge);
   // A dump keeps the facts, which can take megabytes, and a user can stall many dumps.
-  if (isMemoryScarce())
-    throw new RefusalError(refusal('tree-too-large', { limit: "the agent's free memory" }));
+  assertMemoryForScan();
   return refuseIfStalled(root, facts);
 }
 

@@ -1,6 +1,7 @@
 // A cache for the scans of all processes on this node, such as the scan of their descriptors. A fork copies
 // thousands of descriptors and mappings at almost no cost, so the cache limits the memory for each user.
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
+import { isMemoryScarce } from '../../cluster/rpc/heap-guard';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { chargedUidOf, type UserSet } from '../../platform/linux/subordinate-ids';
 
@@ -66,6 +67,17 @@ export class ScanCache<Item> {
     else this.bytesByUser.delete(user);
     this.totalBytes += bytes;
   }
+}
+
+/**
+ * Ends a scan if the agent is short of memory. Call before each step that keeps data. The cache's limits do not cover
+ * the results of the scans, and each of a user's parallel requests keeps the result of its own scan.
+ *
+ * @throws {RefusalError} if memory is scarce
+ */
+export function assertMemoryForScan(): void {
+  if (isMemoryScarce())
+    throw new RefusalError(refusal('tree-too-large', { limit: "the agent's free memory" }));
 }
 
 /**

@@ -5,7 +5,14 @@ import { textOf } from '../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
 import { liveThreadOf } from './process-limits';
-import { assertNoDescriptorGaps, assertNoGaps, assertScanned, ScanCache, type ScanGaps } from './scan-cache';
+import {
+  assertMemoryForScan,
+  assertNoDescriptorGaps,
+  assertNoGaps,
+  assertScanned,
+  ScanCache,
+  type ScanGaps,
+} from './scan-cache';
 import { type ProcessFd } from '../../platform/native/channel';
 import { isHomefs, isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
 import type { OpenFiles, UserFiles } from '../../platform/native/user-files';
@@ -121,6 +128,7 @@ export class SharedResources {
           this.gaps.set(process, refusal('other-process-unreadable', { pid: process.pid }));
           continue;
         }
+        assertMemoryForScan();
         if (text.length > MAX_MAPS_BYTES) withTruncatedMaps.add(process);
         const lines = text.subarray(0, text.lastIndexOf('\n', MAX_MAPS_BYTES) + 1);
         const maps = parseMaps(textOf(lines), process.outerPid);

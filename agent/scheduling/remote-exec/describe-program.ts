@@ -17,6 +17,8 @@ import { failure, refused } from '../../../proto/errors';
 import type { HomeRecord } from '../../platform/daemon/record-store';
 import type { AgentContext } from '../../context';
 import { groupPossibleDuplicates, planLaunch, type LaunchPlan } from './program-descriptors';
+import { isMemoryScarce } from '../../cluster/rpc/heap-guard';
+import type { Reserve } from './launch-quota';
 import type { ProgramSpec } from './program';
 import type { RunRequest } from './run-request';
 import type { ProcessFd } from '../../platform/native/channel';
@@ -50,6 +52,11 @@ import { listTreeFiles, type TreeFile } from '../../migration/preflight/tree-fil
 import { subordinateGroupReason } from '../../platform/linux/subordinate-ids';
 import { anyUserRef, processRef } from '../../platform/linux/proc/process-ref';
 
+// The heap that a launch needs for a descriptor. A path takes up to two bytes per character, in the facts and again
+// in the description.
+const DESCRIPTOR_BYTES = 1024;
+const BYTES_PER_PATH_CHARACTER = 4;
+
 /** The state that the program inherits from the krgrun process. */
 export interface LaunchFacts extends LaunchPlan {
   readonly process: NodeProcess;
@@ -71,11 +78,14 @@ export interface LaunchFacts extends LaunchPlan {
  * `connection` is krgrun's socket to the agent, the only descriptor that the exec closes. The close-on-exec
  * flags in /proc are unreliable: a pty opened by TIOCGPTPEER with O_CLOEXEC shows the flag forever, even
  * after the flag is cleared.
+ *
+ * @param reserve charges the descriptors to the user's quota, because the caller keeps them for the whole launch
  */
 export async function gatherLaunchFacts(
   agent: Pick<AgentContext, 'table' | 'files' | 'remoteTrees' | 'cgroups'>,
   process: NodeProcess,
   { connection, nodeFiles, caller }: Pick<RunRequest, 'connection' | 'nodeFiles'> & { caller: Caller },
+  reserve: Reserve,
 ): Promise<Result<LaunchFacts>> {
   const { table } = agent;
   const index = new DescriptorIndex(agent);
@@ -94,9 +104,9 @@ export async function gatherLaunchFacts(
     namespaceReason(process) ??
     (await labelReason(agent.files, [process]));
   if (blocker !== undefined) return refused(blocker);
-  const found = await agent.files.descriptors([anyUserRef(process)]);
-  if ('reason' in found) return refused(found.reason);
-  const inheritedFds = found.open.flat().filter(({ fd }) => fd !== connection);
+  const open = await listDescriptors(agent, process, caller, reserve);
+  if (!open.ok) return open;
+  const inheritedFds = open.value.filter(({ fd }) => fd !== connection);
   const descriptors: ProcessFd[] = inheritedFds.map((fd) => ({ pid: process.pid, fd }));
   const verified = readCallerUser(process, caller);
   if (!verified.ok) return verified;
@@ -126,6 +136,22 @@ export async function gatherLaunchFacts(
     files: listReopenedFiles(process, reopened, nodeFiles),
     ...plan.value,
   });
+}
+
+async function listDescriptors(
+  { files }: Pick<AgentContext, 'files'>,
+  process: NodeProcess,
+  { uid }: Caller,
+  reserve: Reserve,
+): Promise<Result<ProcFd[]>> {
+  const found = await files.descriptors([anyUserRef(process)]);
+  if ('reason' in found) return refused(found.reason);
+  const open = found.open.flat();
+  const bytes = open.reduce(
+    (sum, { link }) => sum + DESCRIPTOR_BYTES + BYTES_PER_PATH_CHARACTER * link.length,
+    0,
+  );
+  return !isMemoryScarce() && reserve(bytes) ? ok(open) : refuse('launch-quota-exceeded', { uid });
 }
 
 // The target enters the working directory by its path. Another user chooses that path in a private mount namespace.

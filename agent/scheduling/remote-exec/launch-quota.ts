@@ -1,5 +1,5 @@
 // A per-user limit on the agent memory that pending remote exec requests occupy. Each request holds a
-// program's arguments and environment.
+// program's arguments, environment and descriptors.
 
 // One request of the maximum size, or hundreds with an ordinary environment.
 const MAX_BYTES_PER_USER = 32 << 20;

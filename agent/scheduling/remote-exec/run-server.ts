@@ -685,7 +685,7 @@ export class RunServer {
     { node, reason, limitRunnable }: Placement,
     reserve: Reserve,
   ): Promise<LaunchFailure | undefined> {
-    const facts = await gatherLaunchFacts(this.agent, process, runRequest).catch(catchRefusal);
+    const facts = await gatherLaunchFacts(this.agent, process, runRequest, reserve).catch(catchRefusal);
     if (!facts.ok) return needsMigrationFailure(facts.error);
     if (!(await client.send(encodeFrame(FRAME.runDescribe))))
       return { needsMigration: false, refusal: refuse('launch-canceled', { pid: process.pid }).error };
