@@ -21,7 +21,7 @@ test('runs six loops to completion with correct output, with balancing off and o
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
   expect(stdout).not.toContain('rootless');
   expect(stdout.match(/^ {2}\d{5} +n1\S*( > n\d)* +\d+ +0 +done \d+ \(correct\)$/gm)).toHaveLength(6);
-  expect(stdout).toMatch(/^ {2}in a browser: http:\/\/127\.0\.0\.1:\d+\/#\S+$/m);
+  expect(stdout).toMatch(/^ {2}in a browser: http:\/\/\w+\.localhost:\d+\/#\S+$/m);
   expect(stdout).toMatch(
     /^all six done, balancing off: +\d+\.\d s\nall six done, balancing on: +\d+\.\d s\n\d\.\d\d times as fast$/m,
   );

@@ -5,6 +5,9 @@
 // Host and Origin headers. Queries and actions also need a session key, which is sent in a header rather than
 // a cookie: cookies are not restricted by port, so a single link to another user's local server would leak
 // the cookie.
+//
+// Another user may have held the port earlier, and have left a service worker or a cached page in the browser. Those
+// belong to an origin, and would receive the token in the URL. Each run therefore has a random host name.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { PAGE_KEY, type Keys } from '../wire';
@@ -39,7 +42,9 @@ export const HEADERS = {
 /** Issues one-time tokens, exchanges them for session keys, and decides whether to serve a request. */
 export class AccessControl {
   readonly #keys: Keys = { page: secret(), server: secret() };
-  readonly #host: string;
+  /** The host name and port for the URL. Browsers resolve names below `localhost` without DNS (RFC 6761). */
+  readonly host: string;
+  readonly #literalHost: string;
   #invitation: { readonly token: string; readonly untilMs: number } | undefined;
 
   /** Accepts connections to the loopback port `port` from the users in `uids`. */
@@ -48,7 +53,8 @@ export class AccessControl {
     private readonly uids: readonly number[],
     private readonly now: () => number,
   ) {
-    this.#host = `127.0.0.1:${port}`;
+    this.host = `${randomBytes(8).toString('hex')}.localhost:${port}`;
+    this.#literalHost = `127.0.0.1:${port}`;
   }
 
   /** Returns a new token that can be redeemed once, within a minute. Invalidates the previous token. */
@@ -81,9 +87,8 @@ export class AccessControl {
   #checkUserAndHost({ uid, headers: { host = '' } }: IncomingRequest): Rejection | undefined {
     if (uid === undefined || !this.uids.includes(uid))
       return { status: 403, message: 'this krgview belongs to another user. Start your own krgview.' };
-    // Accept only the literal address. Any DNS name can resolve to 127.0.0.1 (DNS rebinding), and "localhost"
-    // can also resolve to ::1, where another user could listen.
-    if (host !== this.#host)
+    // Any other DNS name could resolve to a loopback address (DNS rebinding).
+    if (host !== this.host && host !== this.#literalHost)
       return { status: 421, message: `unexpected Host header "${host}". Open the URL that krgview prints.` };
     return undefined;
   }

@@ -15,6 +15,7 @@ type Owners = ReadonlyMap<string, number>;
 const BATCH_DELAY_MS = 20;
 const ESTABLISHED = '01';
 const MAPPED = /^0{16}F{4}0{4}/; // the prefix of an IPv4-mapped IPv6 address
+const IPV6_LOOPBACK = '01000000'.padStart(32, '0');
 
 let reading: Promise<Owners> | undefined;
 
@@ -54,9 +55,10 @@ export function connectionKey({ address, port, serverAddress, serverPort }: Conn
   return `${kernelAddress(address, port)} ${kernelAddress(serverAddress, serverPort)}`;
 }
 
-// Formats an IPv4 endpoint as /proc/net/tcp does: in hexadecimal, with the address in host (little-endian)
+// Formats an IPv4 endpoint, or one on ::1, as /proc/net/tcp does: in hexadecimal, with the address in host (little-endian)
 // byte order.
 function kernelAddress(address: string, port: number): string {
+  if (address === '::1') return `${IPV6_LOOPBACK}:${hex(port, 4)}`;
   const bytes = address.replace(/^::ffff:/, '');
   if (!isIPv4(bytes)) return 'not an IPv4 address';
   const reversed = bytes.split('.').reverse();

@@ -1,5 +1,6 @@
 // krgview's HTTP server. Serves the page's static files, the feed of cluster updates, queries (/api/) and
-// actions (/do/) to a single user. Listens only on 127.0.0.1; access-control.ts checks every request.
+// actions (/do/) to a single user. Listens only on loopback; access-control.ts checks every request.
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
@@ -17,6 +18,7 @@ import { Watcher } from './watcher';
 
 const MAX_BODY_LENGTH = 10_000;
 const MAX_FOREIGN_CONNECTIONS = 16;
+const NO_IPV6_CODES = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 const Invitation = object({ word: string() });
 const FILES: Readonly<Record<string, readonly [string, string]>> = {
   '/': ['index.html', 'text/html; charset=utf-8'],
@@ -38,7 +40,8 @@ export interface ViewOptions {
 export class ViewServer {
   readonly #watcher: Watcher;
   readonly #owners = new WeakMap<Socket, Promise<number | undefined>>();
-  readonly #server: Server;
+  readonly #server = this.#createServer();
+  readonly #ipv6Server = this.#createServer();
   #accessControl: AccessControl | undefined;
   #foreignConnections = 0;
 
@@ -47,18 +50,28 @@ export class ViewServer {
     private readonly options: ViewOptions,
   ) {
     this.#watcher = new Watcher(agent);
-    this.#server = createServer((request, response) => {
-      this.#handleRequest(request, response).catch((error: unknown) => fail(response, error));
-    });
-    this.#server.on('connection', (socket) => void this.#onConnection(socket));
   }
 
-  /** Starts listening. Rejects if the port is in use. */
+  #createServer(): Server {
+    return createServer((request, response) => {
+      this.#handleRequest(request, response).catch((error: unknown) => fail(response, error));
+    }).on('connection', (socket) => void this.#onConnection(socket));
+  }
+
+  /**
+   * Starts listening on both loopback addresses, because a browser may resolve the URL's host name to either. Rejects
+   * if the port is in use on one of them.
+   */
   async listen(): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', reject);
-      this.#server.listen(this.options.port ?? 0, '127.0.0.1', resolve);
-    });
+    await once(this.#server.listen(this.options.port ?? 0, '127.0.0.1'), 'listening');
+    try {
+      await once(this.#ipv6Server.listen(this.port, '::1'), 'listening');
+    } catch (error) {
+      if (!NO_IPV6_CODES.includes((error as NodeJS.ErrnoException).code ?? '')) {
+        this.close();
+        throw error;
+      }
+    }
     this.#accessControl = new AccessControl(this.port, this.options.uids, Date.now);
   }
 
@@ -69,13 +82,12 @@ export class ViewServer {
   /** Returns a single-use URL for opening the page, valid for one minute. Invalidates the previous URL. */
   invite(): string {
     if (this.#accessControl === undefined) throw new Error('invite() was called before listen()');
-    return `http://127.0.0.1:${this.port}/#${this.#accessControl.invite()}`;
+    return `http://${this.#accessControl.host}/#${this.#accessControl.invite()}`;
   }
 
   close(): void {
     this.#watcher.close();
-    this.#server.close();
-    this.#server.closeAllConnections();
+    for (const server of [this.#server, this.#ipv6Server]) server.close().closeAllConnections();
   }
 
   // Identifies the user of a new connection. A few connections from other users stay open so that they

@@ -23,10 +23,18 @@ test('rejects an expired token, and a token that a newer token has replaced', ()
   expect(access.redeem(second)).toBeUndefined();
 });
 
-test.each(['localhost:80', 'evil.example:80', '127.0.0.1:81'])(
+test.each(['localhost:80', 'earlier.localhost:80', 'evil.example:80', '127.0.0.1:81'])(
   'rejects the Host header %s, which could name another server',
   (host) => {
     const request = { method: 'GET', path: '/', headers: { host }, uid: 0 };
     expect(accessControlAt({ ms: 0 }).check(request)).toMatchObject({ status: 421 });
   },
 );
+
+// A service worker that an earlier holder of the port has registered controls only that holder's origin.
+test('each run has its own origin on the same port', () => {
+  const [first, second] = [accessControlAt({ ms: 0 }), accessControlAt({ ms: 0 })];
+  expect(first.host).toMatch(/^[0-9a-f]{16}\.localhost:80$/);
+  expect(first.host).not.toBe(second.host);
+  expect(first.check({ method: 'GET', path: '/', headers: { host: first.host }, uid: 0 })).toBeUndefined();
+});
