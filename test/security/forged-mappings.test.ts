@@ -5,11 +5,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { identifyFiles, isForeignMapping } from '../../agent/migration/preflight/file-identity';
+import { identifyFiles } from '../../agent/migration/preflight/file-identity';
 import { readMaps } from '../../agent/migration/preflight/tree-facts';
 import { listTreeFiles } from '../../agent/migration/preflight/tree-files';
 import { requestedExports, type UsedFile } from '../../agent/migration/sandbox/exported-paths';
-import { readMounts, readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
+import { readStat, type ProcMap } from '../../agent/platform/linux/proc/proc';
 import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
@@ -80,15 +80,4 @@ test("refuses a mapping that has only the attributes of a private file, and not 
 test('does not export a world-readable file for such a mapping', async () => {
   chmodSync(key, 0o644);
   await expect(identifyMappingsAfter(IMITATE)).rejects.toThrow(`holds ${key} outside its working directory`);
-});
-
-// A guest's files have no identities, so its node marks such mappings in the list of files to export.
-test.each([
-  ['true', false],
-  [IMITATE, true],
-])('tells by the device whether a mapping is foreign (%#)', async (setUp, isForeign) => {
-  const verdicts = await withMappingsAfter(setUp, (maps) =>
-    maps.filter(({ path }) => path === key).map((map) => isForeignMapping(map, readMounts('self'))),
-  );
-  expect(verdicts).toEqual([isForeign]);
 });

@@ -654,6 +654,29 @@ describe('a descriptor that shows less than its export would', () => {
   });
 });
 
+// Any user can give a directory or file any path in a mount namespace of their own. The source of the bind mount is on
+// a device that every sandbox has.
+test.each([
+  ['working directory', '/srv/anna/other', 'os.fchdir(fd)'],
+  ['mapping', '/srv/anna/other/private', 'ctypes.CDLL(None).mmap(0, 1, 1, 2, fd, 0)'],
+])("exports nothing for a guest's %s from another mount namespace", async (_name, path, use) => {
+  const guest = `import ctypes, os, socket, sys
+server = socket.socket(socket.AF_UNIX); server.bind("\\0forged"); server.listen(); print("pid", os.getpid(), flush=True)
+peer = server.accept()[0]; [fd] = socket.recv_fds(peer, 1, 1)[1]; ${use}
+os.close(fd); peer.close(); server.close(); print("ready", flush=True); sys.stdin.read()`;
+  const command = ['krgrun', '--allow-untrusted', '--network', 'node', '--node', 'n3', PYTHON, '-c', guest];
+  const run = lab.spawn('n1', [...setprivFor(ANNA), 'env', '-C', '/srv/anna/job', ...command], { cwd: '/' });
+  started.push(run);
+  const pid = Number((await run.waitForOutput(/^pid (\d+)/m, COMMAND_TIMEOUT_MS))[1]);
+  const send = `import os, socket; peer = socket.socket(socket.AF_UNIX); peer.connect("\\0forged")
+socket.send_fds(peer, [b"x"], [os.open("${path}", os.O_RDONLY)]); peer.recv(1)`;
+  const forge = `mkdir -p /run/decoy /srv/anna/other; echo x >/run/decoy/private; chmod -R a+rX /run/decoy
+    mount --bind /run/decoy /srv/anna/other; ${PYTHON} -c '${send}'; sleep 600`;
+  started.push(lab.spawn('n3', ['unshare', '-m', 'sh', '-ec', forge], { cwd: '/' }));
+  await run.waitForOutput(/^ready/m);
+  expect(await migrationOutcome(pid, 'n2')).toMatch(refusalText('file-not-exportable', path));
+});
+
 describe('a tainted tree at home', () => {
   async function startTainted(): Promise<Shell> {
     const shell = await startShell('krgrun --allow-untrusted --node n2');

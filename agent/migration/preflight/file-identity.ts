@@ -8,13 +8,7 @@ import type { FileIdentity, FileIdentity__Output } from '../../../proto';
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import { TimeSlice } from '../../platform/daemon/time-slice';
-import {
-  deviceToDecimal,
-  readMounts,
-  rootOf,
-  type Mount,
-  type ProcMap,
-} from '../../platform/linux/proc/proc';
+import { readMounts, rootOf, type Mount } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { networkFsIdentity } from '../sandbox/shared-mounts';
@@ -131,15 +125,6 @@ async function verifyMappedPaths(
     if (!isProven) unproven.add(path);
   }
   return unproven;
-}
-
-/**
- * Returns whether a mapped file is on none of the file systems of `mounts`. Another user may have chosen the path and
- * the inode number of such a file.
- */
-export function isForeignMapping({ dev }: Pick<ProcMap, 'dev'>, mounts: ReadonlyMap<number, Mount>): boolean {
-  const mapped = deviceToDecimal(dev);
-  return !mounts.values().some(({ device }) => device === mapped);
 }
 
 /** The result of comparing an incoming tree's files with this node's files. */

@@ -32,12 +32,7 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
-import {
-  compareFiles,
-  identifyFiles,
-  isForeignMapping,
-  type FileComparison,
-} from '../preflight/file-identity';
+import { compareFiles, identifyFiles, type FileComparison } from '../preflight/file-identity';
 import { FOREIGN_PEER } from '../preflight/plan-descriptors';
 import { repeatRacedScan } from '../preflight/scan-races';
 import { brokenConnectionReason } from '../preflight/socket-queues';
@@ -299,14 +294,19 @@ export class TreeInspector {
     const found = await followHeldFiles(this.agent.files, facts.user, facts.files);
     const mounts = readMounts(namespaceReferenceOf(this.agent, root));
     // homefs shows the home node's inode numbers. Any other FUSE mount, and SMB, may invent its own.
-    const hasOwnNumbers = (mountId = -1): boolean =>
+    const hasOwnNumbers = (mountId: number): boolean =>
       /^(fuse(?!\.krg$)|cifs|smb3)/.test(mounts.get(mountId)?.type ?? '');
     return facts.files.flatMap((file, index) => {
-      const { path, use, mapping } = file;
-      const { inode = file.inode, mountId } = found[index] ?? {};
-      const isUnproven =
-        mapping === undefined ? mayBeUnreadableToOpener(file) : isForeignMapping(mapping, mounts);
-      return inode === undefined ? [] : { path, use, inode: hasOwnNumbers(mountId) ? 0 : inode, isUnproven };
+      const held = found[index];
+      if (held === undefined) return [];
+      // Another user may have chosen the path and the inode number of a file from another mount namespace.
+      const isUnproven = !mounts.has(held.mountId) || mayBeUnreadableToOpener(file);
+      return {
+        path: file.path,
+        use: file.use,
+        inode: hasOwnNumbers(held.mountId) ? 0 : held.inode,
+        isUnproven,
+      };
     });
   }
 
