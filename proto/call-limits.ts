@@ -24,7 +24,7 @@ export interface CallLimits {
   readonly isOpenEnded?: true;
   /** Set for a stream whose queued replies count against another quota than the caller's budget. */
   readonly hasOwnQuota?: true;
-  /** Set for a call with costly asynchronous work. A restricted caller's calls of such a method take turns. */
+  /** Set for a call with costly asynchronous work. The calls of such a method take turns (scan-queue.ts). */
   readonly isScan?: true;
 }
 

@@ -1,9 +1,11 @@
 // Tests that a call is authorized in the same turn of the event loop in which its handler runs. A caller can
-// delay its own calls in the agent's fair queue until a migration has changed the roles of the nodes.
+// delay its own calls in the agent's fair queue until a migration has changed the roles of the nodes. Also
+// tests that the scans which a trusted node has abandoned do not pile up.
 import { status } from '@grpc/grpc-js';
 import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
 import type { MemberKind } from '../../agent/cluster/rpc/member-names';
 import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
+import { eventually } from '../helpers/eventually';
 import { callUnary, methodsOf, openSession, serveStubAgent } from '../helpers/peer-server';
 import { freePort } from '../helpers/free-port';
 
@@ -37,6 +39,40 @@ test("takes no manifest from an untrusted node for another node's migration that
     expect(forged.status).toBe(status.PERMISSION_DENIED);
   } finally {
     session.destroy();
+    server.close();
+  }
+});
+
+test('runs only a few scans of a trusted node at once, and drops the canceled ones that are waiting', async () => {
+  const scans = Promise.withResolvers<[]>();
+  const list = jest.fn(() => scans.promise);
+  const localLog = jest.fn(() => ({}));
+  const port = await freePort();
+  const server = await serveStubAgent(
+    port,
+    await tlsOf(1),
+    { requests: { localLog, localProcesses: list } },
+    () => undefined,
+  );
+  const [first, second] = [openSession(port, await tlsOf(2)), openSession(port, await tlsOf(2))];
+  const call = (session: typeof first, method: string): Promise<unknown> =>
+    callUnary(session, `/krg.Peer/${method}`, Buffer.alloc(0)).catch(() => undefined);
+  try {
+    for (let count = 0; count < 20; count++) void call(first, 'ListProcesses');
+    await call(first, 'Log'); // handled after the listings
+    await eventually(
+      () => Promise.resolve(list.mock.calls.length),
+      (count) => count >= 4,
+    );
+    expect(list).toHaveBeenCalledTimes(4);
+    await new Promise((resolve) => first.once('close', resolve).destroy());
+    await call(second, 'Log');
+    scans.resolve([]);
+    await call(second, 'ListProcesses');
+    expect(list).toHaveBeenCalledTimes(5);
+  } finally {
+    first.destroy();
+    second.destroy();
     server.close();
   }
 });

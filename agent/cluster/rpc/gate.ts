@@ -59,7 +59,7 @@ import { estimateHeapBytes } from './heap-shares';
 import { installHeaderFilter } from './http2-floods';
 import { MAX_OPEN_CALLS } from './open-calls';
 import { budgetOf, isRestricted, type Sender } from './peer-budget';
-import { scanQueueOf } from './scan-queue';
+import { scanQueueOf, trustedScanQueueOf } from './scan-queue';
 
 installMessageSplitter();
 installStreamGuard();
@@ -257,8 +257,11 @@ function withTurns(method: ServiceDefinition[string] | undefined, handle: Handle
   if (method === undefined || schemaOf(method.path).isScan !== true) return handle;
   return (call, respond) => {
     const { sender } = gatedCallOf(call);
-    if (respond === undefined || !isRestricted(sender)) return handle(call, respond);
-    const dequeue = scanQueueOf(budgetOf(sender), method.path).add((finish) => {
+    if (respond === undefined) return handle(call, respond);
+    const queue = isRestricted(sender)
+      ? scanQueueOf(budgetOf(sender), method.path)
+      : trustedScanQueueOf(method.path);
+    const dequeue = queue.add((finish) => {
       const reply: typeof respond = (...result) => (respond(...result), finish());
       try {
         handle(call, reply);
