@@ -20,7 +20,8 @@ import { killUnreachablePages } from '../../agent/migration/recovery/leftovers';
 import { SchedulerRequests } from '../../agent/scheduling/balancing/scheduler-requests';
 import { gatherLaunchFacts } from '../../agent/scheduling/remote-exec/describe-program';
 import { LaunchQuota } from '../../agent/scheduling/remote-exec/launch-quota';
-import { readMounts, readStat } from '../../agent/platform/linux/proc/proc';
+import { TooLargeForMainThread } from '../../agent/platform/daemon/worker-jobs';
+import { readMounts, readStat, readStatus } from '../../agent/platform/linux/proc/proc';
 import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
 import { readLazyProcesses } from '../../agent/platform/criu/lazy-pages';
@@ -101,6 +102,14 @@ test.each([
   expect(withoutLongReads(() => kernelFilesReason(processes, descriptors, readMounts()))?.code).toBe(
     expected,
   );
+});
+
+test("the agent's main thread reads only some of the status files of thousands of threads", async () => {
+  const pid = await start(`import threading
+threading.stack_size(1 << 18)
+for _ in range(3000): threading.Thread(target=threading.Event().wait, daemon=True).start()`);
+  const readSeccomp = (): unknown => readStatus(pid)?.seccomp;
+  withoutLongReads(() => expect(readSeccomp).toThrow(TooLargeForMainThread), 2 << 20);
 });
 
 test('the agent reads only the start of a huge table of sockets', async () => {

@@ -8,6 +8,7 @@ import {
   readLoginUid,
   readProcLink,
   readStatusText,
+  MAX_THREAD_STATUS_BYTES,
   readThreadStatuses,
   type ProcMap,
 } from '../../platform/linux/proc/proc';
@@ -76,7 +77,12 @@ export async function readTreeCredentials(
   files: Pick<UserFiles, 'followFor'>,
   processes: readonly NodeProcess[],
 ): Promise<TreeUser> {
-  const threads = processes.map(({ pid, outerPid }) => ({ pid, statuses: readThreadStatuses(outerPid) }));
+  let remainingBytes = MAX_THREAD_STATUS_BYTES;
+  const threads = processes.map(({ pid, outerPid }) => {
+    const statuses = readThreadStatuses(outerPid, remainingBytes);
+    remainingBytes -= statuses.reduce((sum, { length }) => sum + length, 0);
+    return { pid, statuses };
+  });
   const found = userOfThreads(
     processes,
     threads.flatMap(({ statuses }) => statuses),

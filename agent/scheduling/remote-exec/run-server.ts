@@ -36,7 +36,13 @@ import { findLeastLoadedNode } from '../balancing/balancer';
 import { applyUntrustedRestrictions, untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { formatVisibleGpus } from '../../platform/linux/gpus';
-import { readFileCredentials, readProcLink, readStat, readStatus } from '../../platform/linux/proc/proc';
+import {
+  attempt,
+  readFileCredentials,
+  readProcLink,
+  readStat,
+  readStatus,
+} from '../../platform/linux/proc/proc';
 import { readProcInode } from '../../platform/linux/proc/process-ref';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 import { catchRefusal, failure, formatRefusal } from '../../../proto/errors';
@@ -756,9 +762,13 @@ function isOwnedByCaller({ outerPid }: NodeProcess, { uid }: Caller): boolean {
 }
 
 // The check of the caller refuses every seccomp filter but krgrun's, so any filter of a checked process is that
-// filter. A claim without a filter would let a filter that is added later pass for krgrun's.
+// filter. A claim without a filter would let a filter that is added later pass for krgrun's. The claim of a
+// process with too many threads to read is dropped.
 function hasClaimedFilter(agent: Dependencies, { filtered }: RunRequest, { outerPid }: NodeProcess): boolean {
-  return filtered && readStatus(outerPid)?.seccomp.filters === 1 + countNotifyFilters(agent, outerPid);
+  return (
+    filtered &&
+    attempt(() => readStatus(outerPid)?.seccomp.filters) === 1 + countNotifyFilters(agent, outerPid)
+  );
 }
 
 // In a different PID namespace, the same PID denotes a different process.

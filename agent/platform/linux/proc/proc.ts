@@ -3,6 +3,7 @@
 // exited.
 import type { OpenDescriptor } from '../../../../proto/generated/control';
 import { lstatSync, readdirSync, readlinkSync } from 'node:fs';
+import { isMainThread } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
 import { RefusalError } from '../../../../proto/errors';
 import {
@@ -14,6 +15,7 @@ import {
   readStatText,
   readStatusFile,
 } from './exec-locked-entries';
+import { TooLargeForMainThread } from '../../daemon/worker-jobs';
 import { privateProcPath } from './private-procfs';
 import { attempt, OpenProcFile, readMountTable, readProcFile, requireProcTable } from './read-text';
 
@@ -241,12 +243,29 @@ export function readStatusText(pid: number): string | undefined {
   return attempt(() => readStatusFile(`/proc/${pid}`));
 }
 
-/** Returns the text of the status file of each thread. The list is empty if the process has exited. */
-export function readThreadStatuses(pid: number): string[] {
+/**
+ * The limit on the status files of all threads that one step reads. A usual file has 1.5 KB, but a user can start tens
+ * of thousands of threads, and can lengthen their files with groups.
+ */
+export const MAX_THREAD_STATUS_BYTES = isMainThread ? 1 << 20 : 64 << 20;
+
+/**
+ * Returns the text of the status file of each thread. The list is empty if the process has exited.
+ *
+ * @throws {TooLargeForMainThread} if the files together exceed `maxBytes`
+ */
+export function readThreadStatuses(pid: number, maxBytes = MAX_THREAD_STATUS_BYTES): string[] {
   const main = readStatusText(pid);
   if (main === undefined) return [];
   const others = /^Threads:\t1$/m.test(main) ? [] : listTasks(pid).filter((tid) => tid !== pid);
-  return [main, ...others.flatMap((tid) => attempt(() => readStatusFile(`/proc/${pid}/task/${tid}`)) ?? [])];
+  let bytes = main.length;
+  const read = (tid: number): string[] => {
+    if (bytes > maxBytes) throw new TooLargeForMainThread();
+    const text = attempt(() => readStatusFile(`/proc/${pid}/task/${tid}`));
+    bytes += text?.length ?? 0;
+    return text === undefined ? [] : [text];
+  };
+  return [main, ...others.flatMap(read)];
 }
 
 export function readStatus(pid: number): ProcStatus | undefined {
@@ -261,7 +280,7 @@ export function readStatus(pid: number): ProcStatus | undefined {
       nsPids: field('NSpid').split(/\s+/).map(Number),
       tracerPid: Number(field('TracerPid')),
       uid: Number(field('Uid').split(/\s+/)[0]),
-      // Reads every thread, which most callers do not need.
+      // Reads every thread, which most callers do not need. Throws as `readThreadStatuses` does.
       get seccomp() {
         return readSeccomp(pid, text);
       },
@@ -340,9 +359,7 @@ export function readGuestGroup(pid: number): { readonly outer: number; readonly 
 
 // Seccomp filters are per thread, so the main thread's status does not cover the other threads.
 function readSeccomp(pid: number, text: string): { strict: boolean; filters: number } {
-  const threadStatuses = /^Threads:\t1$/m.test(text)
-    ? []
-    : listTasks(pid).map((task) => attempt(() => readStatusFile(`/proc/${pid}/task/${task}`)) ?? '');
+  const threadStatuses = /^Threads:\t1$/m.test(text) ? [] : readThreadStatuses(pid);
   const all = [text, ...threadStatuses].map((status) => ({
     strict: /^Seccomp:\t1$/m.test(status),
     filters: Number(/^Seccomp_filters:\t(\d+)$/m.exec(status)?.[1] ?? 0),
