@@ -74,6 +74,9 @@ function withoutLongReads<T>(call: () => T, maxBytes = MAX_READ_BYTES): T {
   return result;
 }
 
+const THREADS = `import threading
+threading.stack_size(1 << 18)
+for _ in range(3000): threading.Thread(target=threading.Event().wait, daemon=True).start()`;
 const WATCHES = `watcher = libc.inotify_init()
 for name in map(str, range(500)): open(name, 'w').close(); libc.inotify_add_watch(watcher, name.encode(), 2)
 for _ in range(50): os.dup(watcher)`;
@@ -105,9 +108,7 @@ test.each([
 });
 
 test("the agent's main thread reads only some of the status files of thousands of threads", async () => {
-  const pid = await start(`import threading
-threading.stack_size(1 << 18)
-for _ in range(3000): threading.Thread(target=threading.Event().wait, daemon=True).start()`);
+  const pid = await start(THREADS);
   const readSeccomp = (): unknown => readStatus(pid)?.seccomp;
   withoutLongReads(() => expect(readSeccomp).toThrow(TooLargeForMainThread), 2 << 20);
 });
@@ -438,6 +439,20 @@ describe('a single file of the cluster-wide /proc', () => {
     });
     return (source as unknown as ViewSource).readFile({ pid, tid: 0, name });
   }
+
+  test("finds a guest's thread among thousands without reading them all in one step", async () => {
+    const pid = await start(THREADS);
+    const source = Object.assign(Object.create(ViewSource.prototype) as object, {
+      listing: { clusterPid: (thread: { pid: number }) => thread.pid },
+      findProcess: () => ({ pid, outerPid: pid, uid: 0, kind: 'guest' }),
+    }) as unknown as ViewSource;
+    const readFileOf = (tid: number): ReturnType<ViewSource['readFile']> =>
+      source.readFile({ pid, tid, name: 'schedstat' });
+    const { error } = await withoutLongReads(() => readFileOf(1));
+    expect([constants.errno.ENOENT, constants.errno.ETIMEDOUT]).toContain(error);
+    const tid = Number(readdirSync(`/proc/${pid}/task`).find((name) => name !== String(pid)));
+    expect((await readFileOf(tid)).error).toBe(0);
+  });
 
   test('is refused if the paths of the descriptors are too long in total', async () => {
     const pid = await start(`for _ in range(14): os.mkdir('d' * 255); os.chdir('d' * 255)

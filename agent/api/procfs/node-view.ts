@@ -19,7 +19,9 @@ import type { ProcessListing } from '../processes/listing';
 import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
+import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { TimeSlice } from '../../platform/daemon/time-slice';
+import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import {
   listOtherThreads,
   MACHINE_FILES,
@@ -49,6 +51,8 @@ const MAX_CACHE_AGE_MS = 2000;
 const CACHE_IDLE_TIMEOUT_MS = 30_000; // the caches are freed after this long without a reader
 const MAX_FILE_BYTES = 65_536;
 const MAX_FD_LIST_BYTES = 960 << 10; // fits in one frame
+const THREAD_SEARCH_TIMEOUT_MS = 2000;
+const threadSearches = new KeyedMutex(); // by user
 const MAX_ENVIRONMENT_BYTES = 8 << 20; // the kernel accepts no larger environment
 const MAX_TOTAL_FILE_BYTES = 8 << 20; // for one file name, summed over all processes
 /**
@@ -245,7 +249,8 @@ export class ViewSource {
     const process = this.findProcess(pid);
     if (process === undefined) return { error: ESRCH, ...emptyFile };
     const stamp = readOwnerStamp(process.outerPid);
-    const outerTid = tid === 0 || tid === pid ? process.outerPid : this.outerThreadId(process, tid);
+    const outerTid = [0, pid].includes(tid) ? process.outerPid : await this.outerThreadId(process, tid);
+    if (outerTid === undefined) return { error: ETIMEDOUT, ...emptyFile };
     const text = await this.readText(process, outerTid, name);
     if (text === null) return { error: ETIMEDOUT, ...emptyFile };
     const owner = readOwnerForAccess(process.outerPid, outerTid, name);
@@ -281,17 +286,22 @@ export class ViewSource {
     return found !== undefined && this.listing.visibleProcesses().includes(found) ? found : undefined;
   }
 
-  private outerThreadId(process: NodeProcess, tid: number): number {
-    return (
-      listOtherThreads(process.outerPid).find(
-        (outerPid) =>
-          this.clusterThreadId(
-            process,
-            outerPid,
-            readViewText(process.outerPid, 'status', outerPid) ?? '',
-          ) === tid,
-      ) ?? -1
-    );
+  // Resolves with -1 if the process has no such thread, and with undefined after a timeout. A guest can have tens of
+  // thousands of threads, and an untrusted node can request many searches, so each user's searches take turns.
+  private outerThreadId(process: NodeProcess, tid: number): Promise<number | undefined> {
+    const deadlineMs = performance.now() + THREAD_SEARCH_TIMEOUT_MS;
+    return threadSearches.runExclusive(chargedUidOf(process.uid), async () => {
+      await new Promise(setImmediate);
+      const timeSlice = new TimeSlice();
+      if (performance.now() > deadlineMs) return undefined;
+      for (const outerTid of listOtherThreads(process.outerPid)) {
+        await timeSlice.yieldIfExpired();
+        if (performance.now() > deadlineMs) return undefined;
+        const status = process.kind === 'guest' ? readViewText(process.outerPid, 'status', outerTid) : '';
+        if (this.clusterThreadId(process, outerTid, status ?? '') === tid) return outerTid;
+      }
+      return -1;
+    });
   }
 
   private buildRow(

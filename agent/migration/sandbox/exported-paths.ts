@@ -52,20 +52,7 @@ function isExportable({ use, isUnproven = false }: UsedFile): boolean {
 }
 
 function exportsOf(files: readonly UsedFile[], publicDirectories: readonly string[]): ExportedPath[] {
-  const exports = mergeExports(
-    files
-      .filter(isExportable)
-      .flatMap(({ path, use = '', inode }) =>
-        path === undefined
-          ? []
-          : {
-              path,
-              access: WRITING_USES.has(use) ? ('WRITABLE' as const) : ('READ_ONLY' as const),
-              ...inodeField(inode),
-            },
-      ),
-    [],
-  );
+  const exports = mergeExports(files.filter(isExportable).flatMap(exportOf), []);
   const isCovered = createAncestorCheck([...publicDirectories, ...exports.map(({ path }) => path)]);
   for (const { path } of files.filter((file) => !isExportable(file)))
     if (path !== undefined && !isCovered(path) && !TEMP_DIRECTORIES.includes(path))
@@ -76,6 +63,11 @@ function exportsOf(files: readonly UsedFile[], publicDirectories: readonly strin
       refusal('export-list-too-large', { count: exports.length, limit: MAX_LIST_BYTES }),
     );
   return exports;
+}
+
+function exportOf({ path, use = '', inode }: UsedFile): ExportedPath[] {
+  const access = WRITING_USES.has(use) ? 'WRITABLE' : 'READ_ONLY';
+  return path === undefined ? [] : [{ path, access, ...inodeField(inode) }];
 }
 
 // A number above 2^53 has lost its low bits, and cannot be compared.
