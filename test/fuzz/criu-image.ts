@@ -6,7 +6,7 @@ import type { FuzzInput, Mark } from './input';
 
 /** The errors of protobufjs and of Buffer's methods. */
 export const MALFORMED =
-  /^RangeError.*(out of range|outside buffer)|^Error: (invalid (wire type|varint|tag)|max|a CRIU image has)/;
+  /^RangeError.*(out of range|outside buffer)|^Error: (invalid (wire type|varint|tag|length|end group)|illegal tag|max|a CRIU image has)/;
 
 /** A root-opened file that the process may only read. */
 export const LOG = {

@@ -32,7 +32,7 @@ const WORDS = [
 const CONTROL = Root.fromJSON(DEFINITIONS).resolveAll();
 // The errors of protobufjs and of encodeControl().
 const MALFORMED_CONTROL =
-  /out of range|missing required|^Error: (invalid (wire|varint|tag|stream state)|max|cannot encode)/;
+  /out of range|missing required|^Error: (invalid (wire|varint|tag|length|end group|stream state)|illegal tag|max|cannot encode)/;
 const USER = { uid: GUEST.uid, gid: GUEST.gid, groups: [5], bounding: 0 };
 const RECORD: RecordedTree = {
   pid: GUEST.pid,
