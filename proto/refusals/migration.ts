@@ -459,7 +459,7 @@ export const MIGRATION_REFUSALS = {
   'file-not-exportable': {
     kind: 'not-permitted',
     message: ({ path }: { path: string }) =>
-      `the tree holds ${path} outside its working directory, and an untrusted node would get more access than the descriptor or mapping gives`,
+      `the tree holds ${path} outside its working directory or on a mount that krg cannot verify, and an untrusted node could get more access than the descriptor or mapping gives`,
     summary:
       'The tree holds a directory, or a file that its opener may be unable to read, outside its exports.',
     remedy: 'Choose a trusted node, or try again when the program has closed the directory or file.',

@@ -31,7 +31,7 @@ afterAll(() => {
 /** Runs `setUp` in a new mount namespace, maps `key` there, and passes the process's mappings to `inspect`. */
 async function withMappingsAfter<T>(
   setUp: string,
-  inspect: (maps: readonly ProcMap[]) => T,
+  inspect: (maps: readonly ProcMap[], pid: number) => T,
 ): Promise<Awaited<T>> {
   const program = `import mmap; file = open('${key}'); data = mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ); print(flush=True); input()`;
   const child = spawn('unshare', ['-m', 'sh', '-ec', `${setUp}; exec /usr/bin/python3 -c "$0"`, program]);
@@ -39,19 +39,19 @@ async function withMappingsAfter<T>(
     await once(child.stdout, 'data');
     const pid = child.pid ?? 0;
     const process = { pid, outerPid: pid, uid: 0, stat: readStat(pid) } as NodeProcess;
-    return await inspect((await readMaps(files, [process], { kind: 'root' })).maps);
+    return await inspect((await readMaps(files, [process], { kind: 'root' })).maps, pid);
   } finally {
     child.kill('SIGKILL');
   }
 }
 
-/** Returns the paths that this node would export for the process. */
-function identifyMappingsAfter(setUp: string): Promise<unknown> {
-  return withMappingsAfter(setUp, async (maps) => {
+/** Returns the paths that this node would export for the process, by default for a tree in the test's namespace. */
+function identifyMappingsAfter(setUp: string, isOwnNamespace = false): Promise<unknown> {
+  return withMappingsAfter(setUp, async (maps, pid) => {
     const found = await identifyFiles(
       files,
       (names, withHeader) => files.follow(names, withHeader),
-      'self',
+      isOwnNamespace ? pid : 'self',
       listTreeFiles([], maps, []),
     );
     return requestedExports([], found as UsedFile[], undefined).map(({ path }) => path);
@@ -80,4 +80,13 @@ test("refuses a mapping that has only the attributes of a private file, and not 
 test('does not export a world-readable file for such a mapping', async () => {
   chmodSync(key, 0o644);
   await expect(identifyMappingsAfter(IMITATE)).rejects.toThrow(`holds ${key} outside its working directory`);
+});
+
+// The agent caches such a table, and a mount in another namespace can take the ID of a mount that has gone since.
+test('exports nothing if the mount table is too large to read afresh', async () => {
+  const deep = join(scratch.path, ...Array<string>(15).fill('d'.repeat(250)));
+  const inflate = (count: number): string =>
+    `mkdir -p ${deep}; for _ in $(seq ${count}); do mount -t tmpfs none ${deep}; done`;
+  expect(await identifyMappingsAfter(inflate(1), true)).toContain(key);
+  await expect(identifyMappingsAfter(inflate(80), true)).rejects.toThrow('a mount that krg cannot verify');
 });

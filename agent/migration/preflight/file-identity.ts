@@ -9,6 +9,7 @@ import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { readMounts, rootOf, type Mount } from '../../platform/linux/proc/proc';
+import { isMountTableCached } from '../../platform/linux/proc/read-text';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { networkFsIdentity } from '../sandbox/shared-mounts';
@@ -39,13 +40,19 @@ export type FileLookup = (
 interface MountView {
   readonly kernel: string;
   readonly mounts: ReadonlyMap<number, Mount>;
+  /** If set, `mounts` does not prove that a file belongs to the namespace. */
+  readonly isCached: boolean;
 }
 
 async function readMountView(
   files: Pick<UserFiles, 'kernel'>,
   reference: number | 'self',
 ): Promise<MountView> {
-  return { kernel: await files.kernel(), mounts: readMounts(reference) };
+  return {
+    kernel: await files.kernel(),
+    mounts: readMounts(reference),
+    isCached: isMountTableCached(reference),
+  };
 }
 
 /**
@@ -70,7 +77,7 @@ export async function identifyFiles(
     const stat = found[index];
     if (stat === undefined || (stat.path !== file.path && stat.inode !== file.inode)) return [];
     const access = provenAccess(file, stat, mountView.mounts.get(stat.mountId)?.device);
-    return [{ ...file, stat, access, isUnproven: mayBeUnreadableToOpener(file) }];
+    return [{ ...file, stat, access, isUnproven: mountView.isCached || mayBeUnreadableToOpener(file) }];
   });
   // A user chooses the path of such a directory, which root would then look up and open.
   const foreign = existing.find(

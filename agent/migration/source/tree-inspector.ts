@@ -66,6 +66,7 @@ import { localCpuFeatures } from '../../platform/linux/cpu-features';
 import { PAUSED_LAUNCH_COMM, type NodeProcess } from '../../platform/linux/process-table';
 import { whyNotListed } from '../../platform/linux/account-names';
 import { readHardLimits } from '../../platform/linux/proc/hard-limits';
+import { isMountTableCached } from '../../platform/linux/proc/read-text';
 import { clocksOf } from '../../platform/linux/proc/clocks';
 import {
   isKrgrun,
@@ -292,7 +293,8 @@ export class TreeInspector {
     const hasUntrustedNodes = this.agent.peers.nodes.some(({ isUntrusted }) => isUntrusted === true);
     if (!hasUntrustedNodes || !hasHomeFiles(this.agent, root)) return [];
     const found = await followHeldFiles(this.agent.files, facts.user, facts.files);
-    const mounts = readMounts(namespaceReferenceOf(this.agent, root));
+    const reference = namespaceReferenceOf(this.agent, root);
+    const [mounts, isCached] = [readMounts(reference), isMountTableCached(reference)];
     // homefs shows the home node's inode numbers. Any other FUSE mount, and SMB, may invent its own.
     const hasOwnNumbers = (mountId: number): boolean =>
       /^(fuse(?!\.krg$)|cifs|smb3)/.test(mounts.get(mountId)?.type ?? '');
@@ -300,7 +302,7 @@ export class TreeInspector {
       const held = found[index];
       if (held === undefined) return [];
       // Another user may have chosen the path and the inode number of a file from another mount namespace.
-      const isUnproven = !mounts.has(held.mountId) || mayBeUnreadableToOpener(file);
+      const isUnproven = isCached || !mounts.has(held.mountId) || mayBeUnreadableToOpener(file);
       return {
         path: file.path,
         use: file.use,
