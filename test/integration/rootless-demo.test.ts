@@ -101,7 +101,7 @@ test('two demos coexist, serve the commands, and leave nothing behind after SIGI
   };
   const [url = ''] = await view.waitForOutput(/^http:\S+/m, WAIT_MS);
   expect(view.stdout).toContain(MISSING);
-  expect(url).toMatch(/^http:\/\/127\.0\.0\.1:\d+\//);
+  expect(url).toMatch(/^http:\/\/\w+\.localhost:\d+\//);
 
   // A task has a resident set once the agent has measured the task's process.
   let measured: RegExpExecArray | null = null;
