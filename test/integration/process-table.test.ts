@@ -2,7 +2,7 @@
 // process, when the table rereads /proc, and how processes are classified.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdtempSync, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SchedstatReader } from '../../agent/platform/linux/proc/schedstat';
@@ -70,6 +70,18 @@ test("does not reread the agent's own process in an incremental refresh, althoug
   const self = refreshAndFind(table, process.pid);
   expect(self?.stat.pid).toBe(process.pid);
   expect(refreshAndFind(table, process.pid)).toBe(self);
+});
+
+test('rereads a process whose PID has belonged to a helper that is never reread', async () => {
+  const table = createProcessTable('/krg', 1);
+  const self = refreshAndFind(table, process.pid);
+  // The agent's PID cannot be reused here, so the table gets the open file of an exited process instead.
+  const child = await spawnSleeper();
+  table['schedstats'].close(process.pid);
+  table['schedstats']['files'].set(process.pid, openSync(`/proc/${child.pid}/schedstat`, 'r'));
+  child.kill('SIGKILL');
+  await once(child, 'exit');
+  expect(refreshAndFind(table, process.pid)).not.toBe(self);
 });
 
 test('detects an exit without any new process, and detects a new process', async () => {

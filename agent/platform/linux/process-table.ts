@@ -238,7 +238,7 @@ export class ProcessTable {
 
   private hasNotRun(old: NodeProcess): boolean {
     return isPermanentKrgProcess(old)
-      ? this.schedstats.read(old.outerPid) !== undefined
+      ? this.schedstats.stillExists(old.outerPid)
       : hasReliableSchedstat(old) && old.schedstat === this.schedstats.read(old.outerPid);
   }
 

@@ -27,6 +27,12 @@ export class SchedstatReader {
       : attempt(() => readProcFile(schedstatPath(outerPid)));
   }
 
+  /** Returns whether the process of an earlier `read` still exists. False if that process's file was not kept open. */
+  stillExists(outerPid: number): boolean {
+    const openFile = this.files.get(outerPid);
+    return openFile !== undefined && attempt(() => readOpenFile(openFile)) !== undefined;
+  }
+
   private open(outerPid: number): string | undefined {
     const file = attempt(() => openProcFile(schedstatPath(outerPid)));
     if (file === undefined) return undefined;
