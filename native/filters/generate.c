@@ -43,9 +43,8 @@ static const unsigned NAMESPACE_QUERIES[] = {457, 458, 470};
 /*
  * Leaves `call` only Unix and IP sockets, and the netlink protocol that CRIU needs for a dump.
  *
- * A process can always create user and network namespaces, because CRIU needs clone3(2), whose flags a filter
- * cannot read. Other netlink protocols would let the process move an interface from there into the network
- * namespace of any PID. The kernel allows that if the user owns the namespace, and does not ask Landlock.
+ * Other netlink protocols take the RTNL lock, and can address the network namespace of any PID. The kernel
+ * allows that if the user owns the namespace, and does not ask Landlock.
  */
 static void deny_other_families(scmp_filter_ctx filter, int call) {
     const uint32_t deny = SCMP_ACT_ERRNO(ENOSYS);

@@ -266,6 +266,7 @@ static bool export_user_namespace(const char *holder) {
 static bool export_sandbox(const struct criu_context *criu) {
     const char *holder = criu->sandbox_holder;
     int namespace_fds[SANDBOX_NS_COUNT];
+    if (criu->is_confined && setenv("KRG_CONFINED", "1", 1) != 0) return false;
     /* The launcher is in the IPC namespace already, and a confined sandbox has no user namespace. */
     if (criu->namespace_fds != NULL) return export_sandbox_fds(criu->namespace_fds);
     return enter_sandbox_ipc(holder) && open_sandbox_namespaces(holder, namespace_fds) &&

@@ -26,7 +26,7 @@ static const struct syscall_rule HANDOVER_RULES[] = {
     ALLOW(pidfd_open), ALLOW(pidfd_getfd), ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY),
     ALLOW(newfstatat), /* to verify the holder (lib/process-handle.h) */
     ALLOW(getsockopt), ALLOW(sendmsg), ALLOW(sendto), ALLOW(recvmsg), ALLOW(recvfrom), ALLOW_IF(fcntl, 1, F_OFD_SETLK),
-    ALLOW(readlink),
+    ALLOW(readlinkat),
 };
 
 static const struct syscall_rule SEMAPHORE_RULES[] = {ALLOW_IF(semctl, 2, GETPID)};

@@ -6,6 +6,7 @@
  * Root may reopen a listed file for the user. Every read therefore goes through the /proc directory of a
  * verified process (lib/process-handle.h), and never through a PID.
  */
+#include "lib/confined-root.h"
 #include "lib/errors.h"
 #include "lib/homefs-path.h"
 #include "lib/linux-calls.h"
@@ -260,7 +261,7 @@ static void follow_rename(const struct process_handle *process, const char *path
     close(fd);
     current[length > 0 ? length : 0] = '\0';
     if (leads_to(process, current, file)) strcpy(link, current);
-    else if ((length = readlinkat(process->directory, path, link, PATH_MAX - 1)) > 0) link[length] = '\0';
+    else read_proc_link(process->directory, path, link, PATH_MAX);
 }
 
 /*
@@ -336,9 +337,7 @@ static void print_descriptor(const struct process_handle *process, const char *n
     struct stat file_stat = {0};
     snprintf(path, sizeof path, "fd/%.12s", name);
     snprintf(file, sizeof file, "fdinfo/%.12s", name);
-    ssize_t length = readlinkat(process->directory, path, link, sizeof link - 1);
-    if (length < 0) return; /* closed in the meantime */
-    link[length] = '\0';
+    if (read_proc_link(process->directory, path, link, sizeof link) < 0) return; /* closed in the meantime */
     if (strncmp(link, "socket:", strlen("socket:")) == 0 && print_socket(process, name, link)) return;
     if (!read_process_text(process, file, info, sizeof info)) return;
     long mount = read_fdinfo_number(info, "mnt_id:", 10);
@@ -351,9 +350,7 @@ static void print_descriptor(const struct process_handle *process, const char *n
     /* The /proc entries of an exiting process already belong to root, so the user can no longer read them. */
     if (error == EACCES && readlinkat(process->directory, path, info, 1) < 0) return;
     /* A shell's redirection may have replaced a file with /dev/null, and the old path would name a device. */
-    if (S_ISCHR(file_stat.st_mode) &&
-        (length = readlinkat(process->directory, path, link, sizeof link - 1)) > 0)
-        link[length] = '\0';
+    if (S_ISCHR(file_stat.st_mode)) read_proc_link(process->directory, path, link, sizeof link);
     /*
      * Read the offset after the size. Otherwise a process that is appending would appear to write into the
      * middle of the file.

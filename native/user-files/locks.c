@@ -3,6 +3,7 @@
  * are held on its home node by a homefs file server (native/homefs), one server per remote node. A lock stays
  * held while any copy of its descriptor is open, so locks move between servers as descriptors.
  */
+#include "lib/confined-root.h"
 #include "lib/lock-copies.h"
 
 #include "lib/errors.h"
@@ -77,7 +78,7 @@ static bool may_enter_view(int fd, bool is_delegated, const LockHandover *reques
     if (fstat(fd, &file) != 0) die(EXIT_REFUSED, "cannot examine a lock: %m");
     if (!S_ISREG(file.st_mode)) return is_delegated && S_ISSOCK(file.st_mode);
     snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    if (readlink(name, path, sizeof path - 1) < 0) die(EXIT_REFUSED, "cannot examine a lock: %m");
+    if (read_proc_link(AT_FDCWD, name, path, sizeof path) < 0) die(EXIT_REFUSED, "cannot examine a lock: %m");
     if (file.st_nlink == 0 || is_writable_export(path, request)) return true;
     snprintf(name, sizeof name, "/proc/self/fdinfo/%d", fd);
     if (read_text(name, details, sizeof details) <= 0 || strstr(details, " WRITE ") != NULL)

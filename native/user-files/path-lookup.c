@@ -3,6 +3,7 @@
  * that the kernel checks the permissions. Lookups use O_PATH. Only regular files are ever opened for reading,
  * and only to read their first bytes.
  */
+#include "lib/confined-root.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/root-opened-file.h"
@@ -78,7 +79,7 @@ static void print_file(struct found_path found, bool wants_head, bool is_root_co
     snprintf(name, sizeof name, "/proc/self/fd/%d", path_fd);
     if (syscall(SYS_statx, path_fd, "", AT_EMPTY_PATH, STATX_BASIC_STATS | STATX_MNT_ID | STATX_BTIME,
                 &file_stat) != 0 ||
-        readlink(name, path, sizeof path - 1) < 0)
+        read_proc_link(AT_FDCWD, name, path, sizeof path) < 0)
         return print_result(CONTROL(path_result));
     bool is_regular = S_ISREG(file_stat.stx_mode);
     snprintf(changed, sizeof changed, "%lld.%09u", (long long)file_stat.stx_mtime.tv_sec,

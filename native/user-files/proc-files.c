@@ -4,6 +4,7 @@
  * the memory can hold the memory lock indefinitely and block the reader. A reader of fd or fdinfo can block
  * too, in the last close of a file that the process has just closed.
  */
+#include "lib/confined-root.h"
 #include "lib/mappings.h"
 #include "user-files/user-files.h"
 
@@ -59,7 +60,7 @@ static void print_descriptor_links(struct output *output, int fd, size_t max_byt
         if (entry->d_name[0] == '.') continue;
         char line[NAME_MAX + PATH_MAX + 2];
         size_t length = (size_t)snprintf(line, sizeof line, "%s\t", entry->d_name);
-        const ssize_t target_length = readlinkat(fd, entry->d_name, line + length, PATH_MAX);
+        const ssize_t target_length = read_proc_link(fd, entry->d_name, line + length, PATH_MAX + 1);
         for (ssize_t left = target_length; left > 0; left--, length++)
             if (line[length] == '\n') line[length] = '?'; /* a file name must not add a line */
         line[length++] = '\n';

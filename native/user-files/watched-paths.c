@@ -4,6 +4,7 @@
  * needs them for the dump.
  */
 #include "lib/clock.h"
+#include "lib/confined-root.h"
 #include "lib/homefs-path.h"
 #include "lib/process-handle.h"
 #include "lib/read-line.h"
@@ -88,10 +89,9 @@ static enum lookup ask_kernel(int root, struct watch *watch, char *path) {
     int fd = open_by_handle_at(AT_FDCWD, &watch->handle, O_PATH | O_CLOEXEC);
     if (fd < 0) return errno == ESTALE ? NO_PATH : LOOKUP_FAILED;
     snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    ssize_t length = readlink(name, path, PATH_MAX - 1);
+    ssize_t length = read_proc_link(AT_FDCWD, name, path, PATH_MAX);
     close(fd);
     if (length < 0) return LOOKUP_FAILED;
-    path[length] = '\0';
     if ((fd = open_below(root, path, &found)) < 0) return errno == EACCES ? LOOKUP_FAILED : NO_PATH;
     close(fd);
     return found.stx_ino == watch->inode ? PATH_FOUND : NO_PATH;

@@ -19,7 +19,7 @@ import { HOLD_GHOSTS, watchForGhosts } from '../helpers/ghosts';
 import { joinNode } from '../helpers/join-command';
 
 const SHELL_LOOP = 'echo pid $$; while read -r line; do eval "$line"; done 2>&1';
-const PLANT_VETH = join(__dirname, '../fixtures/plant-veth.py');
+const NEW_NAMESPACES = join(__dirname, '../fixtures/new-namespaces.py');
 const NETWORK_LOCKS = join(__dirname, '../fixtures/network-locks.py');
 const COMMAND_TIMEOUT_MS = 60_000; // a command may have to load gcc and Python through homefs
 let lab: Lab;
@@ -798,8 +798,8 @@ describe('a tainted tree at home', () => {
       keyring: `perl -e 'exit(syscall(250, 0, -4, 0) < 0)'`, // keyctl(KEYCTL_GET_KEYRING_ID, @u)
       // setns(2) with the type 0, with bits that the kernel ignores, and with CLONE_NEWUSER
       namespaces: `perl -e 'for (0, 1 << 32, 1 << 28) { syscall(308, -1, $_); exit 0 unless $!{ENOSYS} } exit 1'`,
-      // fsopen(2) in namespaces of the process's own, which would lead to the node's cgroup directories
-      cgroups: `perl -e '$type = "cgroup2"; exit(syscall(272, 0x12020000) < 0 || syscall(430, $type, 0) < 0)'`,
+      newMounts: `perl -e 'syscall(430, 0, 0); exit($!{ENOSYS} ? 1 : 0)'`, // fsopen(2)
+      routing: `perl -e 'socket(S, 16, 3, 0); exit($!{ENOSYS} ? 1 : 0)'`, // AF_NETLINK, NETLINK_ROUTE
       sharedMemory: `ipcs -m | grep -w ${segment}`,
     };
     const script = Object.entries(attempts)
@@ -819,17 +819,69 @@ describe('a tainted tree at home', () => {
     ]);
   }, 120_000);
 
-  test("cannot connect itself to the private network of the user's other guest", async () => {
-    const neighbor = await startShell('krgrun --node n3', '/srv/anna/other');
-    await migrateTo(lab, neighbor.pid, 'n1');
-    const container = await neighbor.run(`unshare -rn sleep 600 & ${untilExecuted('sleep')}; echo $!`);
-    const attack = `echo ${readFileSync(PLANT_VETH, 'base64')} | base64 -d | ${PYTHON} - ${container}`;
-    try {
-      expect(await (await startTainted()).run(attack)).toMatch(/Function not implemented/);
-      expect(await neighbor.run(attack)).toBe('planted');
-    } finally {
-      await neighbor.run(`kill ${container}`);
+  // In a network namespace of its own, the tree could hold the RTNL lock, or reach the user's private networks.
+  test('cannot create namespaces, on any trusted node', async () => {
+    const probe = `echo ${readFileSync(NEW_NAMESPACES, 'base64')} | base64 -d | ${PYTHON} -`;
+    const untainted = await startShell('krgrun --node n3', '/srv/anna/other');
+    expect(await untainted.run(probe)).toBe('unshare\nclone\nclone3');
+    const shell = await startTainted();
+    expect(await shell.run(probe)).toBe('');
+    await migrateTo(lab, shell.pid, 'n3');
+    expect(await shell.run(probe)).toBe('');
+  }, 120_000);
+
+  // For readers outside the tree's chroot, the kernel puts a prefix before each path in /proc.
+  test('keeps the paths of its files, for itself and for the process tools', async () => {
+    const shell = await startTainted();
+    await shell.run('echo data >kept; exec 5<kept 6>>log 7<>gone 8</dev/null 9<.; rm gone; flock -s 5');
+    const listPaths = 'readlink /proc/$$/{root,cwd,exe,fd/[5689]}';
+    const paths = await shell.run(listPaths);
+    expect(paths).toMatch(/^\/\n\/srv\/anna\/job\n\/usr\/bin\/bash\n\/srv\/anna\/job\/kept\n/);
+    expect(await onHome(`readlink /run/krg/proc/${shell.pid}/{root,cwd,exe}`)).toBe(
+      '/\n/srv/anna/job\n/usr/bin/bash',
+    );
+    for (const node of ['n3', 'n1', 'n2']) {
+      await migrateTo(lab, shell.pid, node);
+      expect(await shell.run(listPaths)).toBe(paths);
     }
+    expect(await shell.run('cat <&5; echo more >&7; cat /proc/$$/fd/7')).toBe('data\nmore');
+  }, 120_000);
+
+  test('keeps its mappings, locks, watches and sockets between trusted nodes', async () => {
+    const shell = await startTainted();
+    const program = `import ctypes, fcntl, mmap, os, signal, socket
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+file = open("mapped", "w+b"); file.truncate(4096); fcntl.lockf(file, fcntl.LOCK_EX)
+memory = mmap.mmap(file.fileno(), 4096); memory[:3] = b"old"
+libc = ctypes.CDLL(None); os.mkdir("watched"); events = libc.inotify_init()
+libc.inotify_add_watch(events, b"watched", 0x100) # IN_CREATE
+left, right = socket.socketpair()
+open("ready", "w").close(); signal.sigwait([signal.SIGUSR1])
+open("watched/new", "w").close(); left.send(b"s")
+print(memory[:3], os.read(events, 99)[16:19], right.recv(1))`;
+    await shell.run(
+      `${PYTHON} -c "$(echo ${btoa(program)} | base64 -d)" & until [ -e ready ]; do sleep 0.05; done`,
+    );
+    for (const node of ['n3', 'n1']) await migrateTo(lab, shell.pid, node);
+    expect(await shell.run('kill -USR1 $!; wait $!')).toBe("b'old' b'new' b's'");
+  }, 120_000);
+
+  // To remove a device, the kernel waits under the RTNL lock until the tree has stopped reading the device's files.
+  test('keeps its network device when the network proxy is killed', async () => {
+    const shell = await startTainted();
+    await migrateTo(lab, shell.pid, 'n3');
+    await shell.run('exec 5</proc/sys/net/ipv4/conf/krg0/forwarding');
+    const { sandbox } = JSON.parse(
+      await lab.output('n3', ['cat', `/run/krg/state/guests/${shell.pid}.json`]),
+    ) as { sandbox: { id: string } };
+    const proxy = ['-f', `[k]rg-netproxy remote ${sandbox.id}`];
+    const before = (await lab.output('n3', ['pgrep', ...proxy])).split('\n');
+    await lab.output('n3', ['pkill', '-KILL', ...proxy]);
+    await eventually(
+      () => lab.exec('n3', ['pgrep', ...proxy]),
+      ({ code, stdout }) => code === 0 && stdout.split('\n').every((pid) => !before.includes(pid)),
+    );
+    expect(await shell.run('cat <&5')).toMatch(/^[01]$/); // the file of a removed device fails
   }, 120_000);
 
   // Runs `attack` before each dump on n1 during `action`, with the privileges of CRIU.

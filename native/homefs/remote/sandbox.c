@@ -12,6 +12,7 @@
 #include "homefs/remote/user-namespace.h"
 #include "homefs/run-paths.h"
 #include "homefs/syscalls.h"
+#include "lib/confined-root.h"
 #include "lib/errors.h"
 #include "lib/passed-descriptor.h"
 #include "lib/service-names.h"
@@ -294,10 +295,26 @@ static void cover_home(const struct sandbox_config *sandbox, int root) {
     setfsuid(sandbox->user->uid);
 }
 
+/*
+ * Returns the root of a confined sandbox's mount namespace: an empty, read-only file system, to which `root`
+ * has been moved (lib/confined-root.h).
+ */
+static int enclose_home(int root) {
+    char parent[] = CONFINED_ROOT;
+    int mount = make_mount("tmpfs", NOSUID_NODEV, (const char *const[]){"mode", "0755", NULL});
+    if (mount < 0 || mkdirat(mount, dirname(parent) + 1, 0755) != 0 ||
+        mkdirat(mount, &CONFINED_ROOT[1], 0755) != 0 || !restrict_mount(mount, MOUNT_ATTR_RDONLY, false) ||
+        !attach_mount(dup(mount), open_mount_point(AT_FDCWD, "/dev")) ||
+        !attach_mount(dup(root), open_mount_point(mount, &CONFINED_ROOT[1])))
+        die(EXIT_REFUSED, "cannot create the root directory of a confined sandbox: %m");
+    return mount;
+}
+
 /* Makes the home's files the root directory, and detaches the old root. */
-static void pivot_to_home(int root) {
-    if (fchdir(root) != 0 || syscall(SYS_pivot_root, ".", ".") != 0 || umount2(".", MNT_DETACH) != 0 ||
-        chdir("/") != 0)
+static void pivot_to_home(const struct sandbox_config *sandbox, int root) {
+    if (fchdir(sandbox->is_confined ? enclose_home(root) : root) != 0 ||
+        syscall(SYS_pivot_root, ".", ".") != 0 || umount2(".", MNT_DETACH) != 0 || fchdir(root) != 0 ||
+        (sandbox->is_confined && chroot(".") != 0))
         die(EXIT_REFUSED, "cannot make the home node's file system the root directory: %m");
 }
 
@@ -368,7 +385,7 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
     int root = mount_home_root(home.mount, mounter);
     cover_home(sandbox, root);
     raise_read_ahead(home.read_ahead);
-    pivot_to_home(root);
+    pivot_to_home(sandbox, root);
     hold_sandbox(lifeline_fd, supervisor_fd, home.abort, mounter);
 }
 

@@ -151,8 +151,18 @@ static bool open_network(struct network *network, uint8_t ipv4_table, char *cons
            fail("cannot set up the sandbox's routes: %m");
 }
 
+/*
+ * The guests' TUN device is persistent, and so outlives an endpoint. To remove a device, the kernel waits for
+ * the readers of the device's files in /proc, and meanwhile holds the machine-wide RTNL lock. A guest could
+ * prolong that wait with a stalled page. A persistent device ends only with the namespace, when no guest is
+ * left.
+ */
 bool open_guest_network(struct network *network, char *const *addresses, size_t count) {
+    const int earlier_device = (int)if_nametoindex(TUN_DEVICE);
+    if (earlier_device != 0 && !reset_device(earlier_device))
+        return fail("cannot reset the sandbox's TUN device: %m");
     if (!open_network(network, DELIVERY_TABLE, addresses, count)) return false;
+    if (ioctl(network->tun, TUNSETPERSIST, 1) != 0) return fail("cannot keep the sandbox's TUN device: %m");
     if (!set_ipv6_loopback_source()) return fail("cannot set up the sandbox's route to ::1: %m");
     /* In a kernel without BPF, the remote endpoint delivers such datagrams itself, a moment later. */
     attach_local_udp_filter((int)if_nametoindex(TUN_DEVICE), LOCAL_FWMARK);

@@ -28,6 +28,7 @@ struct request {
         struct rtmsg route;
         struct fib_rule_hdr rule;
         struct tcmsg traffic;
+        struct ifinfomsg link;
         struct rtgenmsg generic;
         char bytes[MAX_BYTES];
     };
@@ -87,6 +88,16 @@ bool bring_up_device(const char *name, int mtu) {
     ok = ok && ioctl(fd, SIOCSIFFLAGS, &interface) == 0;
     if (fd >= 0) close(fd);
     return ok;
+}
+
+bool reset_device(int device) {
+    struct request link = make_request(RTM_SETLINK, sizeof link.link);
+    struct request queue = make_request(RTM_DELQDISC, sizeof queue.traffic);
+    link.link = (struct ifinfomsg){.ifi_index = device, .ifi_change = IFF_UP};
+    queue.header.nlmsg_flags = link.header.nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK;
+    queue.traffic = (struct tcmsg){.tcm_ifindex = device, .tcm_parent = TC_H_CLSACT};
+    send_request(&queue); /* fails if the device has no filters */
+    return send_request(&link);
 }
 
 bool add_address(int device, const struct address *address) {

@@ -24,6 +24,8 @@ struct route {
  * this file, returns false with errno on failure.
  */
 bool bring_up_device(const char *name, int mtu);
+/* Brings the device down, which deletes its routes, and removes its filters. */
+bool reset_device(int device);
 /* Assigns an address to the device with interface index `device`. */
 bool add_address(int device, const struct address *address);
 /* A new IPv4 route takes priority over the existing routes to the same network. */

@@ -18,6 +18,7 @@ import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worke
 import { textOf } from '../../../../proto/byte-text';
 import { addHelperWork } from '../../daemon/work-clock';
 import { accountOf } from '../subordinate-ranges';
+import { withoutConfinedRoot } from './confined-root';
 import {
   findSubstituteStatus,
   MAX_USUAL_STATUS_BYTES,
@@ -224,7 +225,8 @@ export function readGuestStatText(initPid: number, pid: number): string | undefi
 
 /**
  * Returns the targets of links in /proc/PID, with undefined for a link that does not exist. Each link of a stalled
- * process has the target `stalled:[PID]`. Bytes that are not UTF-8 are escaped as in byte-text.ts.
+ * process has the target `stalled:[PID]`. Bytes that are not UTF-8 are escaped as in byte-text.ts. The paths of a
+ * tainted tree are relative to the tree's root directory.
  */
 export function readProcLinks(pid: number, names: readonly string[]): (string | undefined)[] {
   const targets: (string | undefined)[] = [];
@@ -315,7 +317,7 @@ function readEntries(
   const result = readWithAddon(directory, paths, kind);
   if (result === 'stalled') return (stalledReads++, result);
   const decode = (bytes: Buffer | undefined): string | undefined =>
-    bytes && (kind === 'link' ? textOf(bytes) : bytes.toString('latin1'));
+    bytes && (kind === 'link' ? withoutConfinedRoot(textOf(bytes)) : bytes.toString('latin1'));
   if (result === undefined) return paths.map((path) => decode(attempt(() => DIRECT_READS[kind](path))));
   let offset = 0;
   return paths.map((path) => {
