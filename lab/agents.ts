@@ -136,7 +136,7 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     join: defaults.join,
     survive: defaults.survive,
     drain: defaults.drain,
-    untrusted: { users: [] },
+    untrusted: { ...defaults.untrusted, users: [] },
     workstation: { ...defaults.workstation, owners: [] },
     sandbox: {
       ...defaults.sandbox,

@@ -233,6 +233,13 @@ export const MIGRATION_REFUSALS = {
     summary: 'A tree without a controlling terminal takes no terminal input to an untrusted node.',
     remedy: 'Start the program with `</dev/null`, or without `setsid` and `su -c`.',
   },
+  'tainted-not-accepted': {
+    kind: 'not-permitted',
+    message: ({ node }: { node: string }) =>
+      `the process has run on an untrusted node, and ${node} accepts no such process (untrusted.accept_tainted)`,
+    summary: 'The administrator keeps tainted trees off the target.',
+    remedy: 'Choose another node, or let the process finish on its untrusted node.',
+  },
   'tainted-needs-landlock': {
     kind: 'cannot-move',
     message: ({ kernel, needed }: { kernel: string; needed: string }) =>

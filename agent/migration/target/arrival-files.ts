@@ -67,6 +67,7 @@ export async function resolveArrivalFiles(
 ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
   const refusal =
     whyUnconfined(agent, offered, source) ??
+    whyTaintRefused(agent, offered) ??
     (await checkArrival(agent, tree)) ??
     (await whyCannotConfine(offered));
   if (refusal !== undefined) return { ok: false, error: refusal };
@@ -106,6 +107,16 @@ function whyUnconfined(
   return offered?.confined === true || peers.isTrusted(source)
     ? undefined
     : refuse('source-untrusted', { source: peers.name(source), node: peers.self.name }).error;
+}
+
+// No sandbox keeps a process from stalling the kernel that it shares with the agent, so the administrator decides.
+function whyTaintRefused(
+  { config, peers }: Dependencies,
+  offered: HomeFiles__Output | null,
+): Refusal | undefined {
+  return offered?.confined !== true || config.untrusted.accept_tainted || peers.self.isUntrusted === true
+    ? undefined
+    : refuse('tainted-not-accepted', { node: peers.self.name }).error;
 }
 
 // The kernel may also have Landlock disabled. The shim then fails to start CRIU, and reports the cause.

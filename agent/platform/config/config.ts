@@ -237,9 +237,12 @@ const configSchema = v.strictObject({
     }),
     {},
   ),
-  // The users for whom the administrator opts in to running processes on untrusted nodes.
+  // The users whom the administrator opts in to untrusted nodes, and whether processes may come back from there.
   untrusted: v.optional(
-    v.strictObject({ users: v.optional(accountListSchema, [...defaults.untrusted.users]) }),
+    v.strictObject({
+      users: v.optional(accountListSchema, [...defaults.untrusted.users]),
+      accept_tainted: v.optional(v.boolean(), defaults.untrusted.accept_tainted),
+    }),
     {},
   ),
   // The Prometheus endpoint. The endpoint is disabled if this table is absent.

@@ -1,0 +1,93 @@
+// Tests `untrusted.accept_tainted = false`, which keeps the code of untrusted nodes off a trusted node. n1 is the
+// home node and refuses tainted trees, n2 is an untrusted node, and n3 is a trusted node with the default setting.
+import { ATTACKER as ANNA, setprivFor } from '../helpers/attacker';
+import { joinNode } from '../helpers/join-command';
+import { startLab, type Lab } from '../helpers/lab';
+import { eventually, locateProcess, migrateTo } from '../helpers/migration';
+import { waitUntilConnected } from '../helpers/node-client';
+import { refusalText } from '../helpers/refusal-matchers';
+import type { TestProcess } from '../helpers/running';
+
+const SETTINGS = `sed -i 's/^# interval = .*/interval = "2s"/; s/^# remote_timeout_s = .*/remote_timeout_s = 5/; s/^# home_timeout_s = .*/home_timeout_s = 4/' /etc/krg/krg.toml`;
+const RELOAD = 'kill -HUP $(fuser /run/krg/krgd.lock 2>/dev/null)';
+const REFUSAL = refusalText('tainted-not-accepted', 'n1');
+let lab: Lab;
+const started: TestProcess[] = [];
+
+const onNode = (node: string, script: string): Promise<string> =>
+  lab.output(node, ['sh', '-c', script], { cwd: '/' });
+
+async function setAcceptTainted(node: string, value: boolean): Promise<void> {
+  await onNode(
+    node,
+    `sed -i 's/^\\(# \\)\\?accept_tainted = .*/accept_tainted = ${value}/' /etc/krg/krg.toml; ${RELOAD}`,
+  );
+  await eventually(
+    () => onNode(node, 'krgadm config show | grep accept_tainted'),
+    (line) => line.includes(String(value)),
+  );
+}
+
+async function startProgram(...options: string[]): Promise<number> {
+  const script = `cd /srv/job; exec krgrun ${options.join(' ')} sh -c 'echo $$; exec sleep 600'`;
+  const run = lab.spawn('n1', [...setprivFor(ANNA), 'sh', '-c', script], { cwd: '/' });
+  started.push(run);
+  return Number((await run.waitForOutput(/^(\d+)\n/))[1]);
+}
+
+beforeAll(async () => {
+  lab = await startLab({ nodes: 3, bare: true });
+  await onNode('n1', 'krgadm init');
+  await joinNode(lab, 'n2', '--untrusted');
+  await joinNode(lab, 'n3');
+  for (const node of ['n1', 'n2', 'n3']) await onNode(node, `${SETTINGS}; ${RELOAD}`);
+  await waitUntilConnected(lab, ['n1', 'n3']);
+  await onNode(
+    'n1',
+    `krgadm cluster stop --stay; getent passwd ${ANNA} || useradd --uid ${ANNA} anna; install -d -o ${ANNA} /srv/job`,
+  );
+  for (const node of ['n1', 'n2']) await setAcceptTainted(node, false); // an untrusted node ignores the setting
+}, 180_000);
+afterEach(() => {
+  for (const run of started.splice(0)) run.kill('SIGKILL');
+});
+afterAll(() => lab.stop());
+
+test('refuses a tainted tree from every node, whoever requests the migration', async () => {
+  const pid = await startProgram('--allow-untrusted', '--node', 'n2');
+  const sendHome = async (node: string): Promise<string> =>
+    (await lab.exec(node, ['migrate', String(pid), 'home'], { cwd: '/' })).stderr;
+  for (const node of ['n1', 'n2']) expect(await sendHome(node)).toMatch(REFUSAL);
+  await migrateTo(lab, pid, 'n3');
+  expect(await sendHome('n3')).toMatch(REFUSAL);
+  await migrateTo(lab, pid, 'n2');
+}, 120_000);
+
+test('still accepts an untainted tree', async () => {
+  const pid = await startProgram('--allow-untrusted', '--node', 'n3');
+  await migrateTo(lab, pid, 'n1');
+  expect(await locateProcess(lab, pid)).toBe('n1');
+}, 120_000);
+
+test('reports the tree that a drain of the untrusted node has to leave there', async () => {
+  const pid = await startProgram('--allow-untrusted', '--node', 'n2');
+  const drain = await lab.exec('n1', ['krgadm', 'nodes', 'expel', 'n2'], { cwd: '/' });
+  expect(drain).toMatchObject({ code: 1, stdout: expect.stringMatching(`${pid} .*tainted-not-accepted`) });
+  expect(await locateProcess(lab, pid)).toBe('n2');
+  await onNode('n1', 'krgadm node noblock n2');
+}, 120_000);
+
+test('restarts a tainted job at home only after the administrator has changed the setting', async () => {
+  const pid = await startProgram('--allow-untrusted', '--survive', '--deny', 'n3', '--node', 'n2');
+  const findJob = async (): Promise<{ node: number; checkpointAgeMs: number } | undefined> =>
+    (JSON.parse(await onNode('n1', 'krgadm jobs --json')) as { node: number; checkpointAgeMs: number }[])[0];
+  await eventually(findJob, (job) => job?.node === 2 && job.checkpointAgeMs > 0, 60_000);
+  await lab.kill('n2');
+  await eventually(
+    () => onNode('n1', 'krgadm log'),
+    (log) => new RegExp(`${pid}.*untrusted.accept_tainted`).test(log),
+    60_000,
+  );
+  await setAcceptTainted('n1', true);
+  await eventually(findJob, (job) => job?.node === 1, 60_000);
+}, 180_000);
