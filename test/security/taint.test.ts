@@ -1000,6 +1000,24 @@ print(memory[:3], os.read(events, 99)[16:19], right.recv(1))`;
     expect(outcome).toMatch(refusalText('criu-restore-failed'));
   }, 120_000);
 
+  test.each(['n1', 'n3'])(
+    'leaves no process on %s after its end',
+    async (node) => {
+      const shell = await startTainted();
+      if (node !== 'n1') await migrateTo(lab, shell.pid, node);
+      await shell.run(`(setsid sleep 984 </dev/null &>/dev/null & ${untilExecuted('sleep')})`);
+      const findSurvivor = (): Promise<string> =>
+        lab.output(node, ['sh', '-c', 'pgrep -fx "sleep 984" || :']);
+      await eventually(findSurvivor, (found) => found !== '');
+      await onHome(`kill ${shell.pid}`);
+      await eventually(findSurvivor, (found) => found === '', 60_000);
+      expect(await lab.output(node, ['krgadm', 'log'])).toContain(
+        `${shell.pid} (bash) was killed: only children`,
+      );
+    },
+    120_000,
+  );
+
   test('passes the taint to its children and its checkpoints', async () => {
     const shell = await startTainted();
     const child = Number(await shell.run('sleep 600 </dev/null &>/dev/null & echo $!'));

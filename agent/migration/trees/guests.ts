@@ -391,9 +391,23 @@ export class Guests extends EventEmitter<GuestsEvents> {
     }
     if (isNew) attempt(() => this.recordStore.write(guest.record.pid, guest.record)); // the disk may be full
     setTimeout(() => {
-      if (isEmpty) guest.relinkRemainingDeputies(); // the deputies have had one interval to end
+      if (isEmpty)
+        guest.relinkRemainingDeputies(); // the deputies have had one interval to end
+      else this.endTaintedSurvivors(guest);
       this.endWhenEmpty(guest);
     }, EMPTY_POLL_INTERVAL_MS).unref();
+  }
+
+  // The home node ends a tainted tree's sandbox with the tree's last deputy. Without this check, an untrusted
+  // node's code would stay on this node after the user's program has ended.
+  private endTaintedSurvivors(guest: Guest): void {
+    const { pid, sandbox } = guest.record;
+    if (sandbox?.isConfined !== true || this.guests.get(pid) !== guest) return;
+    const hasOutlivedSandbox = unlessOutOfDescriptors(
+      () => this.findHelperFailure(sandbox, false) !== undefined && this.isPopulated(guest.record),
+    );
+    if (hasOutlivedSandbox === true)
+      guest.emit('broken', 'only children of the tainted tree were left, and their sandbox has ended');
   }
 
   /** Records that the home node has no deputy of the guest left; see `endWhenEmpty`. */
