@@ -27,6 +27,7 @@ const [READ, WRITE] = [0, 1];
 const [SET_MODE, SET_GID, SET_SIZE, BY_HANDLE] = [1, 4, 8, 64]; // FATTR_MODE, FATTR_GID, FATTR_SIZE and FATTR_FH
 const { EACCES, EBUSY, EINVAL, ENOLCK, EOPNOTSUPP, EPERM, EROFS, EXDEV } = constants.errno;
 const AT_FDCWD = -100;
+const RACE_ROUNDS = 1000;
 const LOOKUP_WANTS_OPEN = 1; // native/homefs/protocol.h
 const ENTRY_BYTES = 128; // struct fuse_entry_out
 const nativeDirectory = resolve(__dirname, '../../native/build');
@@ -247,6 +248,63 @@ describe.each(['/tmp', '/var/tmp', '/dev/shm'])('in %s', (directory) => {
       for (const name of [fixed, hidden]) fs.rmSync(`${directory}/${name}`, { recursive: true, force: true });
     }
   });
+
+  // A tree has two servers for a moment after each migration, and their brokers do not wait for each other.
+  test.each(['source', 'target'])(
+    'gives no directory a fixed name while a second server replaces the %s of the rename',
+    async (replaced) => {
+      const [fixed, planted, spare] = ['krg-test-v8-cache', nameOf('x7k2'), nameOf('y7k2')];
+      const second = await startHome({
+        uid: UID,
+        isRestricted: true,
+        userHome: pathOf('anna'),
+        treeId: scratch.path.slice(-6),
+      });
+      const secondFuse = await RawFuse.connect(second.port, second.token);
+      await second.exportPaths({ path: directory, access: 'WRITABLE' });
+      const [temp, secondTemp] = [await nodeIdOf(directory), await secondFuse.lookupPath(directory)];
+      const renameBody = (node: number, from: string, to: string): Buffer =>
+        Buffer.concat([encodeUint32s(node, 0), names(from, to)]);
+      const mknodBody = (name: string): Buffer =>
+        Buffer.concat([encodeUint32s(0o100644, 0, 0, 0), names(name)]);
+      const steps: [number, Buffer][] =
+        replaced === 'target'
+          ? [
+              [FUSE.mknod, mknodBody(fixed)],
+              [FUSE.unlink, names(fixed)],
+            ]
+          : [
+              [FUSE.rename, renameBody(secondTemp, planted, spare)],
+              [FUSE.mknod, mknodBody(planted)],
+              [FUSE.unlink, names(planted)],
+              [FUSE.rename, renameBody(secondTemp, spare, planted)],
+              [FUSE.unlink, names(fixed)],
+            ];
+      const isPlanted = (): boolean =>
+        fs.statSync(`${directory}/${fixed}`, { throwIfNoEntry: false })?.isDirectory() === true;
+      try {
+        expect(await errnoOf(FUSE.mkdir, directory, encodeUint32s(0o755, 0), names(planted))).toBe(0);
+        let isDone = false;
+        const replacing = (async (): Promise<void> => {
+          for (let round = 0; round < RACE_ROUNDS && !isPlanted(); round++)
+            for (const [opcode, body] of steps) await secondFuse.request(opcode, secondTemp, body);
+        })().finally(() => (isDone = true));
+        while (!isDone) await fuse.request(FUSE.rename, temp, renameBody(temp, planted, fixed));
+        await replacing;
+        expect(isPlanted()).toBe(false);
+      } finally {
+        secondFuse.socket.destroy();
+        await second.home.end();
+        // A refused directory keeps its staging name if the second server has taken the former name.
+        const staged = fs
+          .globSync(`${directory}/.krg-rename-*`)
+          .filter((path) => fs.lstatSync(path, { throwIfNoEntry: false })?.uid === UID);
+        for (const path of [`${directory}/${fixed}`, ...staged])
+          fs.rmSync(path, { recursive: true, force: true });
+      }
+    },
+    60_000,
+  );
 
   test("keeps a new file for the tree's later servers, until another program replaces the file", async () => {
     for (const name of ['kept', 'replaced']) expect(await create(directory, nameOf(name))).toBe(0);
@@ -547,6 +605,21 @@ test('lets no other user write a directory, where that user could create symboli
       await errnoOf(FUSE.setxattr, 'anna/job', encodeUint32s(acl.length, 0), names(name), acl),
       await errnoOf(FUSE.removexattr, 'anna/job', names(name)),
     ]).toEqual([EOPNOTSUPP, EOPNOTSUPP]);
+});
+
+test("renames no directory that has kept a wide mode under a ghost's name", async () => {
+  const [ghost, renamed] = [
+    `krg-${randomBytes(8).toString('hex')}-1`,
+    `krg-test-${randomBytes(8).readBigUInt64LE()}`,
+  ];
+  await server.exportPaths({ path: '/tmp', access: 'WRITABLE' });
+  try {
+    expect(await errnoOf(FUSE.mkdir, '/tmp', encodeUint32s(0o700, 0), names(ghost))).toBe(0);
+    expect(await setAttributes(`/tmp/${ghost}`, SET_MODE, 0o777)).toBe(0);
+    expect(await rename('/tmp', ghost, '/tmp', renamed)).toBe(EACCES);
+  } finally {
+    for (const name of [ghost, renamed]) fs.rmSync(`/tmp/${name}`, { recursive: true, force: true });
+  }
 });
 
 test('changes the group of a directory only if the group cannot write there', async () => {

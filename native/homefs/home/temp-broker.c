@@ -20,6 +20,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/xattr.h>
@@ -28,6 +29,8 @@
 const char *const TEMP_DIRECTORIES[TEMP_DIRECTORY_COUNT] = {"/tmp", "/var/tmp", "/dev/shm"};
 
 static const char MARK_NAME[] = "trusted.krg.tree";
+/* No broker touches a name with this prefix, except for its own; see rename_unless_directory(). */
+static const char STAGING_PREFIX[] = ".krg-rename-";
 enum { MAX_MARK_BYTES = 64, MAX_ENTRY_PATH = NAME_MAX + 64 };
 
 /* The three forms of one temporary directory, as O_PATH descriptors. */
@@ -122,17 +125,17 @@ static int refresh(const struct temp_directory *directory, const char *name) {
     return result;
 }
 
-static bool is_valid_name(const char name[NAME_MAX + 1]) {
-    return memchr(name, '\0', NAME_MAX + 1) != NULL && name[0] != '\0' && strchr(name, '/') == NULL &&
-           strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+static bool is_valid_name(const char *name) {
+    return strnlen(name, NAME_MAX + 1) <= NAME_MAX && name[0] != '\0' && strchr(name, '/') == NULL &&
+           strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
+           strncmp(name, STAGING_PREFIX, strlen(STAGING_PREFIX)) != 0;
 }
 
 static int refresh_listed(const struct temp_directory *directory, int listed) {
     DIR *listing = opendir(proc_path(listed));
     if (listing == NULL) return errno;
     for (const struct dirent *entry; (entry = readdir(listing)) != NULL;)
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            refresh(directory, entry->d_name);
+        if (is_valid_name(entry->d_name)) refresh(directory, entry->d_name);
     closedir(listing);
     return 0;
 }
@@ -198,6 +201,27 @@ static bool may_be_directory(int parent, const char *name) {
     return result;
 }
 
+static int rename_entry(int parent, const char *name, const char *new_name, unsigned flags) {
+    return syscall(SYS_renameat2, parent, name, parent, new_name, flags) == 0 ? 0 : errno;
+}
+
+/*
+ * Fails with EACCES for a directory. Another broker of the tree could replace the entry between a check and
+ * the rename, so the entry is checked under a staging name.
+ */
+static int rename_unless_directory(int parent, const char *name, const char *new_name, unsigned flags) {
+    char staged[sizeof STAGING_PREFIX + 16];
+    unsigned long long nonce;
+    if (getrandom(&nonce, sizeof nonce, 0) != sizeof nonce) return EIO;
+    snprintf(staged, sizeof staged, "%s%016llx", STAGING_PREFIX, nonce);
+    int error = rename_entry(parent, name, staged, RENAME_NOREPLACE);
+    if (error != 0) return error;
+    error = may_be_directory(parent, staged) ? EACCES : rename_entry(parent, staged, new_name, flags);
+    /* The staging name remains after a failure, and after a rename between two links of one file. */
+    rename_entry(parent, staged, name, RENAME_NOREPLACE);
+    return error;
+}
+
 /* Renames or links an entry that is the tree's own. Replaces only another such entry. */
 static int add_name(const struct temp_directory *directory, const struct temp_request *request) {
     const char *name = request->name, *new_name = request->new_name;
@@ -205,12 +229,15 @@ static int add_name(const struct temp_directory *directory, const struct temp_re
     int state = refresh(directory, new_name), real = directory->real;
     if (state != 0 && state != ENOENT) return state;
     if (state == ENOENT && is_reserved(new_name, may_be_directory(real, name))) return EACCES;
+    /* A directory with a ghost's name may have a mode that the server grants nowhere else. */
+    if (request->operation == TEMP_RENAME && is_ghost_name(name)) return EACCES;
     int error = mark_entry(directory, name); /* an exported file has no mark yet */
     if (error != 0) return error;
     unsigned flags = state == ENOENT ? RENAME_NOREPLACE : request->argument;
-    if ((request->operation == TEMP_LINK ? linkat(real, name, real, new_name, 0)
-                                         : syscall(SYS_renameat2, real, name, real, new_name, flags)) != 0)
-        return errno;
+    if (request->operation == TEMP_LINK) error = linkat(real, name, real, new_name, 0) == 0 ? 0 : errno;
+    else if (is_reserved(new_name, true)) error = rename_unless_directory(real, name, new_name, flags);
+    else error = rename_entry(real, name, new_name, flags);
+    if (error != 0) return error;
     refresh(directory, name);
     return refresh(directory, new_name);
 }
