@@ -28,6 +28,17 @@ const [SET_MODE, SET_GID, SET_SIZE, BY_HANDLE] = [1, 4, 8, 64]; // FATTR_MODE, F
 const { EACCES, EBUSY, EINVAL, ENOLCK, EOPNOTSUPP, EPERM, EROFS, EXDEV } = constants.errno;
 const AT_FDCWD = -100;
 const RACE_ROUNDS = 1000;
+// Replaces a path with new files of a user. Fails if one of these files gets a tree's mark, and so belongs to the tree.
+const REPLACE_REPEATEDLY = `import os, sys, time
+path, uid = sys.argv[1], int(sys.argv[2])
+for round in range(${2 * RACE_ROUNDS}):
+    file = os.open(path + "-new", os.O_CREAT | os.O_EXCL, 0o600); os.fchown(file, uid, uid)
+    os.rename(path + "-new", path); time.sleep(0.0005)
+    assert "trusted.krg.tree" not in os.listxattr(file), "the tree has got the file"
+    os.close(file)
+    try: os.unlink(path)
+    except FileNotFoundError: pass
+    time.sleep(round % 20 / 20000)`;
 const LOOKUP_WANTS_OPEN = 1; // native/homefs/protocol.h
 const ENTRY_BYTES = 128; // struct fuse_entry_out
 const nativeDirectory = resolve(__dirname, '../../native/build');
@@ -302,6 +313,27 @@ describe.each(['/tmp', '/var/tmp', '/dev/shm'])('in %s', (directory) => {
         for (const path of [`${directory}/${fixed}`, ...staged])
           fs.rmSync(path, { recursive: true, force: true });
       }
+    },
+    60_000,
+  );
+
+  test.each(['rename', 'create'])(
+    'gets no file with which the user replaces a name during a %s',
+    async (operation) => {
+      const [name, temp] = [nameOf('report'), await nodeIdOf(directory)];
+      const steps: [number, Buffer][] = [
+        [FUSE.mknod, Buffer.concat([encodeUint32s(0o100644, 0, 0, 0), names(name)])],
+        operation === 'rename'
+          ? [FUSE.rename, Buffer.concat([encodeUint32s(temp, 0), names(name, name)])]
+          : [FUSE.unlink, names(name)],
+      ];
+      const user = spawn(PYTHON, ['-c', REPLACE_REPEATEDLY, inTemp('report'), String(UID)], {
+        stdio: ['ignore', 'ignore', 'inherit'],
+      });
+      const exit = once(user, 'exit');
+      while (user.exitCode === null)
+        for (const [opcode, body] of steps) await fuse.request(opcode, temp, body);
+      expect(await exit).toEqual([0, null]);
     },
     60_000,
   );

@@ -29,7 +29,7 @@
 const char *const TEMP_DIRECTORIES[TEMP_DIRECTORY_COUNT] = {"/tmp", "/var/tmp", "/dev/shm"};
 
 static const char MARK_NAME[] = "trusted.krg.tree";
-/* No broker touches a name with this prefix, except for its own; see rename_unless_directory(). */
+/* No broker touches a name with this prefix, except for its own; see make_staging_name(). */
 static const char STAGING_PREFIX[] = ".krg-rename-";
 enum { MAX_MARK_BYTES = 64, MAX_ENTRY_PATH = NAME_MAX + 64 };
 
@@ -140,12 +140,6 @@ static int refresh_listed(const struct temp_directory *directory, int listed) {
     return 0;
 }
 
-static int mark_entry(const struct temp_directory *directory, const char *name) {
-    int real = open_entry(directory->real, name), error = real < 0 ? errno : add_mark(real);
-    close_if_open(real);
-    return error;
-}
-
 /* Whether `name` ends with `word`, and the preceding character does not continue the word. */
 static bool ends_with_word(const char *name, const char *word, int (*continues_word)(int)) {
     size_t length = strlen(name), size = strlen(word);
@@ -179,67 +173,103 @@ static bool is_reserved(const char *name, bool is_directory) {
            ends_with_word(name, user_name, isalnum);
 }
 
-/* A symbolic link is never created: the user's programs would follow the link to a file outside the view. */
-static int create_entry(const struct temp_directory *directory, const char *name, mode_t mode) {
-    bool is_directory = S_ISDIR(mode);
-    if (!is_directory && !S_ISREG(mode) && !S_ISFIFO(mode) && !S_ISSOCK(mode)) return EPERM;
-    /* mkdtemp(3) and mkstemp(3), which asks for a private mode, try another random name after EEXIST. */
-    if (is_reserved(name, is_directory)) return is_directory || (mode & 077) == 0 ? EEXIST : EACCES;
-    if ((is_directory ? mkdirat(directory->real, name, mode & 07777)
-                      : mknodat(directory->real, name, mode & (S_IFMT | 0777), 0)) != 0)
-        return errno == EEXIST ? EACCES : errno;
-    int error = mark_entry(directory, name) ?: refresh(directory, name);
-    if (error != 0) unlinkat(directory->real, name, is_directory ? AT_REMOVEDIR : 0);
-    return error;
-}
-
-static bool may_be_directory(int parent, const char *name) {
-    struct stat file;
-    int entry = open_entry(parent, name);
-    bool result = fstat(entry, &file) != 0 || S_ISDIR(file.st_mode);
-    close_if_open(entry);
-    return result;
+/*
+ * Another broker of the tree, or one of the user's programs, can replace an entry between two system calls.
+ * An entry is safe from that only under a staging name.
+ */
+static bool make_staging_name(char name[NAME_MAX + 1]) {
+    unsigned long long nonce;
+    return getrandom(&nonce, sizeof nonce, 0) == sizeof nonce &&
+           snprintf(name, NAME_MAX + 1, "%s%016llx", STAGING_PREFIX, nonce) > 0;
 }
 
 static int rename_entry(int parent, const char *name, const char *new_name, unsigned flags) {
     return syscall(SYS_renameat2, parent, name, parent, new_name, flags) == 0 ? 0 : errno;
 }
 
-/*
- * Fails with EACCES for a directory. Another broker of the tree could replace the entry between a check and
- * the rename, so the entry is checked under a staging name.
- */
-static int rename_unless_directory(int parent, const char *name, const char *new_name, unsigned flags) {
-    char staged[sizeof STAGING_PREFIX + 16];
-    unsigned long long nonce;
-    if (getrandom(&nonce, sizeof nonce, 0) != sizeof nonce) return EIO;
-    snprintf(staged, sizeof staged, "%s%016llx", STAGING_PREFIX, nonce);
-    int error = rename_entry(parent, name, staged, RENAME_NOREPLACE);
+/* Returns a descriptor of the new entry, or -1 with errno. Only open(2) itself returns such a descriptor. */
+static int create_and_open(int parent, const char *name, mode_t mode) {
+    char staged[NAME_MAX + 1];
+    if (S_ISREG(mode)) return openat(parent, name, O_CREAT | O_EXCL | O_RDONLY | O_CLOEXEC, mode & 0777);
+    if (!make_staging_name(staged) ||
+        (S_ISDIR(mode) ? mkdirat(parent, staged, mode & 07777)
+                       : mknodat(parent, staged, mode & (S_IFMT | 0777), 0)) != 0)
+        return -1;
+    const int entry = open_entry(parent, staged);
+    const int error = entry < 0 ? errno : rename_entry(parent, staged, name, RENAME_NOREPLACE);
+    if (error == 0) return entry;
+    close_if_open(entry);
+    unlinkat(parent, staged, S_ISDIR(mode) ? AT_REMOVEDIR : 0);
+    return errno = error, -1;
+}
+
+static bool has_name(int entry, int parent, const char *name) {
+    const int named = open_entry(parent, name);
+    const bool result = is_same_inode(entry, named);
+    close_if_open(named);
+    return result;
+}
+
+/* A symbolic link is never created: the user's programs would follow the link to a file outside the view. */
+static int create_entry(const struct temp_directory *directory, const char *name, mode_t mode) {
+    bool is_directory = S_ISDIR(mode);
+    if (!is_directory && !S_ISREG(mode) && !S_ISFIFO(mode) && !S_ISSOCK(mode)) return EPERM;
+    /* mkdtemp(3) and mkstemp(3), which asks for a private mode, try another random name after EEXIST. */
+    if (is_reserved(name, is_directory)) return is_directory || (mode & 077) == 0 ? EEXIST : EACCES;
+    const int entry = create_and_open(directory->real, name, mode);
+    if (entry < 0) return errno == EEXIST ? EACCES : errno;
+    const int error = add_mark(entry) ?: refresh(directory, name);
+    if (error != 0 && has_name(entry, directory->real, name))
+        unlinkat(directory->real, name, is_directory ? AT_REMOVEDIR : 0);
+    close(entry);
+    return error;
+}
+
+/* Fails with EACCES unless `name` still belongs to the inode `entry`. */
+static int rename_inode(int entry, int parent, const char *name, const char *new_name, unsigned flags) {
+    char staged[NAME_MAX + 1];
+    int error = make_staging_name(staged) ? rename_entry(parent, name, staged, RENAME_NOREPLACE) : EIO;
     if (error != 0) return error;
-    error = may_be_directory(parent, staged) ? EACCES : rename_entry(parent, staged, new_name, flags);
+    error = has_name(entry, parent, staged) ? rename_entry(parent, staged, new_name, flags) : EACCES;
     /* The staging name remains after a failure, and after a rename between two links of one file. */
     rename_entry(parent, staged, name, RENAME_NOREPLACE);
     return error;
 }
 
-/* Renames or links an entry that is the tree's own. Replaces only another such entry. */
-static int add_name(const struct temp_directory *directory, const struct temp_request *request) {
-    const char *name = request->name, *new_name = request->new_name;
-    if (!is_valid_name(new_name) || (request->argument & ~(uint32_t)RENAME_NOREPLACE) != 0) return EINVAL;
-    int state = refresh(directory, new_name), real = directory->real;
+/* Gives the tree's inode `entry` the request's new name. Replaces only another entry of the tree's. */
+static int add_name_to(int entry, const struct temp_directory *directory,
+                       const struct temp_request *request) {
+    struct stat file;
+    const char *new_name = request->new_name;
+    const int state = refresh(directory, new_name);
     if (state != 0 && state != ENOENT) return state;
-    if (state == ENOENT && is_reserved(new_name, may_be_directory(real, name))) return EACCES;
+    if (fstat(entry, &file) != 0) return errno;
+    /* The tree may replace an exported file, whatever its name. */
+    const bool is_directory = S_ISDIR(file.st_mode);
+    if ((state == ENOENT || is_directory) && is_reserved(new_name, is_directory)) return EACCES;
     /* A directory with a ghost's name may have a mode that the server grants nowhere else. */
-    if (request->operation == TEMP_RENAME && is_ghost_name(name)) return EACCES;
-    int error = mark_entry(directory, name); /* an exported file has no mark yet */
+    if (is_directory && is_ghost_name(request->name)) return EACCES;
+    const int error = add_mark(entry); /* an exported file has no mark yet */
     if (error != 0) return error;
-    unsigned flags = state == ENOENT ? RENAME_NOREPLACE : request->argument;
-    if (request->operation == TEMP_LINK) error = linkat(real, name, real, new_name, 0) == 0 ? 0 : errno;
-    else if (is_reserved(new_name, true)) error = rename_unless_directory(real, name, new_name, flags);
-    else error = rename_entry(real, name, new_name, flags);
+    if (request->operation == TEMP_LINK)
+        return linkat(AT_FDCWD, proc_path(entry), directory->real, new_name, AT_SYMLINK_FOLLOW) == 0 ? 0
+                                                                                                     : errno;
+    return rename_inode(entry, directory->real, request->name, new_name,
+                        state == ENOENT ? RENAME_NOREPLACE : request->argument);
+}
+
+/* Renames or links the entry that refresh() has just found to be the tree's own. */
+static int add_name(const struct temp_directory *directory, const struct temp_request *request) {
+    if (!is_valid_name(request->new_name) || (request->argument & ~(uint32_t)RENAME_NOREPLACE) != 0)
+        return EINVAL;
+    const int entry = open_entry(directory->real, request->name);
+    /* The view's mount still shows the checked inode, even if the real entry has been replaced. */
+    const int error =
+        has_name(entry, directory->shown, request->name) ? add_name_to(entry, directory, request) : EACCES;
+    close_if_open(entry);
     if (error != 0) return error;
-    refresh(directory, name);
-    return refresh(directory, new_name);
+    refresh(directory, request->name);
+    return refresh(directory, request->new_name);
 }
 
 static int execute(const struct temp_directory *directory, const struct temp_request *request) {
