@@ -317,12 +317,15 @@ describe.each(['/tmp', '/var/tmp', '/dev/shm'])('in %s', (directory) => {
     60_000,
   );
 
-  test.each(['rename', 'create'])(
+  test.each(['rename', 'create', 'mkfifo'])(
     'gets no file with which the user replaces a name during a %s',
     async (operation) => {
       const [name, temp] = [nameOf('report'), await nodeIdOf(directory)];
       const steps: [number, Buffer][] = [
-        [FUSE.mknod, Buffer.concat([encodeUint32s(0o100644, 0, 0, 0), names(name)])],
+        [
+          FUSE.mknod,
+          Buffer.concat([encodeUint32s(operation === 'mkfifo' ? 0o10644 : 0o100644, 0, 0, 0), names(name)]),
+        ],
         operation === 'rename'
           ? [FUSE.rename, Buffer.concat([encodeUint32s(temp, 0), names(name, name)])]
           : [FUSE.unlink, names(name)],

@@ -29,7 +29,7 @@
 const char *const TEMP_DIRECTORIES[TEMP_DIRECTORY_COUNT] = {"/tmp", "/var/tmp", "/dev/shm"};
 
 static const char MARK_NAME[] = "trusted.krg.tree";
-/* No broker touches a name with this prefix, except for its own; see make_staging_name(). */
+/* No broker touches a name with this prefix, except for its own; see rename_inode(). */
 static const char STAGING_PREFIX[] = ".krg-rename-";
 enum { MAX_MARK_BYTES = 64, MAX_ENTRY_PATH = NAME_MAX + 64 };
 
@@ -173,34 +173,24 @@ static bool is_reserved(const char *name, bool is_directory) {
            ends_with_word(name, user_name, isalnum);
 }
 
-/*
- * Another broker of the tree, or one of the user's programs, can replace an entry between two system calls.
- * An entry is safe from that only under a staging name.
- */
-static bool make_staging_name(char name[NAME_MAX + 1]) {
-    unsigned long long nonce;
-    return getrandom(&nonce, sizeof nonce, 0) == sizeof nonce &&
-           snprintf(name, NAME_MAX + 1, "%s%016llx", STAGING_PREFIX, nonce) > 0;
-}
-
 static int rename_entry(int parent, const char *name, const char *new_name, unsigned flags) {
     return syscall(SYS_renameat2, parent, name, parent, new_name, flags) == 0 ? 0 : errno;
 }
 
-/* Returns a descriptor of the new entry, or -1 with errno. Only open(2) itself returns such a descriptor. */
+/*
+ * Returns a descriptor of the new entry, or -1 with errno. One of the user's programs can replace the entry
+ * at any moment, usually with a regular file, which must not pass for the new entry.
+ */
 static int create_and_open(int parent, const char *name, mode_t mode) {
-    char staged[NAME_MAX + 1];
+    struct stat file;
     if (S_ISREG(mode)) return openat(parent, name, O_CREAT | O_EXCL | O_RDONLY | O_CLOEXEC, mode & 0777);
-    if (!make_staging_name(staged) ||
-        (S_ISDIR(mode) ? mkdirat(parent, staged, mode & 07777)
-                       : mknodat(parent, staged, mode & (S_IFMT | 0777), 0)) != 0)
+    if ((S_ISDIR(mode) ? mkdirat(parent, name, mode & 07777)
+                       : mknodat(parent, name, mode & (S_IFMT | 0777), 0)) != 0)
         return -1;
-    const int entry = open_entry(parent, staged);
-    const int error = entry < 0 ? errno : rename_entry(parent, staged, name, RENAME_NOREPLACE);
-    if (error == 0) return entry;
+    const int entry = open_entry(parent, name);
+    if (fstat(entry, &file) == 0 && (file.st_mode & S_IFMT) == (mode & S_IFMT)) return entry;
     close_if_open(entry);
-    unlinkat(parent, staged, S_ISDIR(mode) ? AT_REMOVEDIR : 0);
-    return errno = error, -1;
+    return errno = EACCES, -1;
 }
 
 static bool has_name(int entry, int parent, const char *name) {
@@ -225,10 +215,17 @@ static int create_entry(const struct temp_directory *directory, const char *name
     return error;
 }
 
-/* Fails with EACCES unless `name` still belongs to the inode `entry`. */
+/*
+ * Fails with EACCES unless `name` still belongs to the inode `entry`. Another broker of the tree, or one of
+ * the user's programs, can replace an entry between two system calls, so the check happens under a staging
+ * name.
+ */
 static int rename_inode(int entry, int parent, const char *name, const char *new_name, unsigned flags) {
-    char staged[NAME_MAX + 1];
-    int error = make_staging_name(staged) ? rename_entry(parent, name, staged, RENAME_NOREPLACE) : EIO;
+    char staged[sizeof STAGING_PREFIX + 16];
+    unsigned long long nonce;
+    if (getrandom(&nonce, sizeof nonce, 0) != sizeof nonce) return EIO;
+    snprintf(staged, sizeof staged, "%s%016llx", STAGING_PREFIX, nonce);
+    int error = rename_entry(parent, name, staged, RENAME_NOREPLACE);
     if (error != 0) return error;
     error = has_name(entry, parent, staged) ? rename_entry(parent, staged, new_name, flags) : EACCES;
     /* The staging name remains after a failure, and after a rename between two links of one file. */
