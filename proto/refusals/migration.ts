@@ -482,8 +482,8 @@ export const MIGRATION_REFUSALS = {
   'path-descriptor-relayed': {
     kind: 'cannot-move',
     message: ({ pid, fd, path }: { pid: number; fd: number; path: string }) =>
-      `process ${pid} holds ${path} with O_PATH as descriptor ${fd}, and a relay would give the process access to the data`,
-    summary: 'A process holds a FIFO or a terminal only with `O_PATH`.',
+      `process ${pid} holds ${path} with O_PATH as descriptor ${fd}, and krg cannot relay such a descriptor`,
+    summary: 'A process holds a FIFO, a terminal or an unreadable file only with `O_PATH`.',
     remedy: 'Try again when the program has closed the descriptor.',
   },
   'too-many-tainted-orphans': {

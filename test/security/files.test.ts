@@ -136,22 +136,20 @@ import os
 known = os.open("${shared}/x", os.O_PATH)
 print(os.getpid(), flush=True)
 input()
-again = lambda: os.open(f"/proc/self/fd/{known}", os.O_RDONLY | os.O_NONBLOCK)
-for read in (lambda: os.read(known, 9), lambda: os.read(again(), 9)):
-  try: print("has", read())
-  except OSError as error: print(error.strerror)
+os.close(known); print("closed", flush=True)
+input()
 print(os.pread(5, 9, 0))'`;
   const run = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
   await run.waitForOutput(/gone/);
   writeFileSync(`${shared}/x`, 'secret', { mode: 0o600 });
   run.stdin.write('\n');
   const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  expect(await migrationRefusal(pid)).toMatch(refusalText('path-descriptor-relayed', `${shared}/x`));
+  run.stdin.write('\n');
+  await run.waitForOutput(/closed/);
   expect(await migrationRefusal(pid)).toBe('');
   run.stdin.end('\n');
-  expect((await run.result()).stdout).toMatch(
-    // the O_PATH descriptor now refers to an empty pipe
-    /Bad file descriptor\n(has b''|Resource temporarily unavailable)\nb''\n$/,
-  );
+  expect((await run.result()).stdout).toMatch(/closed\nb''\n$/);
   // Second case: root's file is in the attacker's directory, where the attacker could replace the file.
   const opened = [
     'bash',

@@ -196,8 +196,9 @@ export function planDescriptors(descriptors: readonly ProcessFd[], outside: Outs
         reason: verdict.reason,
         isLock: verdict.isLock === true,
       };
-    // The deputy opens a FIFO or a terminal again, with access that such a descriptor does not give.
-    if ((fd.flags & O_PATH) !== 0 && !isRegular(fd))
+    // The deputy opens a FIFO or a terminal again, with access that such a descriptor does not give. A restricted
+    // file would become a pipe, which CRIU cannot dump through such a descriptor.
+    if ((fd.flags & O_PATH) !== 0 && verdict.channel.kind !== 'file')
       return { channels: [], reason: refusal('path-descriptor-relayed', { pid, fd: fd.fd, path: fd.link }) };
     addChannel(channels, { pid, fd }, verdict.channel, outside);
   }
