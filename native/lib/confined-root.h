@@ -15,6 +15,9 @@
 /* Below /proc, so that no file of a node or of another sandbox can have such a path. */
 #define CONFINED_ROOT "/proc/krg-root"
 
+/* Returns the part of a path from /proc that follows CONFINED_ROOT, or the whole of any other path. */
+const char *without_confined_root(const char *path);
+
 /*
  * Like readlinkat(2) for a link in /proc, but removes CONFINED_ROOT, and ends `path` with a null byte.
  * Returns the length of `path`, or -1 with errno.
