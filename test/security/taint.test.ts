@@ -866,6 +866,21 @@ print(memory[:3], os.read(events, 99)[16:19], right.recv(1))`;
     expect(await shell.run('kill -USR1 $!; wait $!')).toBe("b'old' b'new' b's'");
   }, 120_000);
 
+  // Each freeze ends such a read early. krg recognizes the device by its path, and continues the read.
+  test('completes large reads of /dev/zero across migrations', async () => {
+    const shell = await startTainted();
+    const program = `import ctypes, os
+zero, short = os.open("/dev/zero", os.O_RDONLY), 0; buffer = bytearray(32 << 20); open("reading", "w").close()
+read = ctypes.CDLL(None).read; address = (ctypes.c_char * len(buffer)).from_buffer(buffer)
+while os.path.exists("reading"): short += sum(read(zero, address, len(buffer)) != len(buffer) for _ in range(20))
+print(short, "short reads")`;
+    await shell.run(
+      `${PYTHON} -c "$(echo ${btoa(program)} | base64 -d)" & until [ -e reading ]; do sleep 0.05; done`,
+    );
+    for (const node of ['n3', 'n1']) await migrateTo(lab, shell.pid, node);
+    expect(await shell.run('rm reading; wait $!')).toBe('0 short reads');
+  }, 120_000);
+
   // To remove a device, the kernel waits under the RTNL lock until the tree has stopped reading the device's files.
   test('keeps its network device when the network proxy is killed', async () => {
     const shell = await startTainted();
@@ -1017,6 +1032,20 @@ print(memory[:3], os.read(events, 99)[16:19], right.recv(1))`;
     },
     120_000,
   );
+
+  test('leaves no process at home after it has migrated on', async () => {
+    const shell = await startTainted();
+    await shell.run(`(setsid sleep 983 </dev/null &>/dev/null & ${untilExecuted('sleep')})`);
+    await awaitProcess('-fx "sleep 983"', true);
+    await migrateTo(lab, shell.pid, 'n3');
+    await eventually(
+      () => onHome('pgrep -fx "sleep 983" || :'),
+      (found) => found === '',
+      60_000,
+    );
+    expect(await onHome('krgadm log')).toContain(`${shell.pid} (bash) left behind`);
+    expect(await shell.run('echo alive')).toBe('alive');
+  }, 120_000);
 
   test('passes the taint to its children and its checkpoints', async () => {
     const shell = await startTainted();

@@ -319,11 +319,25 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   // Polls until the last left-behind process has exited, and then cleans up.
-  private trackLeftBehind(record: GuestRecord): void {
-    const name = `${record.pid}.${record.generation}`;
+  private trackLeftBehind(record: GuestRecord, wasKilled = false): void {
+    const { pid, generation, comm } = record;
+    const name = `${pid}.${generation}`;
     this.leftBehind.set(name, { record, isSuspended: false });
+    const mustKill = !wasKilled && this.hasOutlivedConfinedSandbox(record);
+    if (mustKill) {
+      this.journal.add(
+        'error',
+        `the tainted processes that ${pid} (${comm}) left behind were killed: their sandbox has ended`,
+      );
+      Cgroups.kill(this.cgroupOf(record)).catch((error: unknown) =>
+        this.log.warn({ pid, error: String(error) }, 'a killed guest has not exited yet'),
+      );
+    }
     if (unlessOutOfDescriptors(() => this.isPopulated(record)) !== false)
-      return void setTimeout(() => this.trackLeftBehind(record), EMPTY_POLL_INTERVAL_MS).unref();
+      return void setTimeout(
+        () => this.trackLeftBehind(record, wasKilled || mustKill),
+        EMPTY_POLL_INTERVAL_MS,
+      ).unref();
     this.leftBehind.delete(name);
     this.recordStore.remove(keyOf(record));
     this.removeCgroup(record);
@@ -393,21 +407,21 @@ export class Guests extends EventEmitter<GuestsEvents> {
     setTimeout(() => {
       if (isEmpty)
         guest.relinkRemainingDeputies(); // the deputies have had one interval to end
-      else this.endTaintedSurvivors(guest);
+      else if (this.guests.get(guest.record.pid) === guest && this.hasOutlivedConfinedSandbox(guest.record))
+        guest.emit('broken', 'only children of the tainted tree were left, and their sandbox has ended');
       this.endWhenEmpty(guest);
     }, EMPTY_POLL_INTERVAL_MS).unref();
   }
 
-  // The home node ends a tainted tree's sandbox with the tree's last deputy. Without this check, an untrusted
-  // node's code would stay on this node after the user's program has ended.
-  private endTaintedSurvivors(guest: Guest): void {
-    const { pid, sandbox } = guest.record;
-    if (sandbox?.isConfined !== true || this.guests.get(pid) !== guest) return;
-    const hasOutlivedSandbox = unlessOutOfDescriptors(
-      () => this.findHelperFailure(sandbox, false) !== undefined && this.isPopulated(guest.record),
-    );
-    if (hasOutlivedSandbox === true)
-      guest.emit('broken', 'only children of the tainted tree were left, and their sandbox has ended');
+  // The home node ends a tainted tree's sandbox soon after the tree has ended or left. The remaining processes
+  // must end too, or an untrusted node's code would stay on this node for good.
+  private hasOutlivedConfinedSandbox(record: GuestRecord): boolean {
+    const { sandbox } = record;
+    const check = (): boolean =>
+      sandbox?.isConfined === true &&
+      this.findHelperFailure(sandbox, false) !== undefined &&
+      this.isPopulated(record);
+    return unlessOutOfDescriptors(check) === true;
   }
 
   /** Records that the home node has no deputy of the guest left; see `endWhenEmpty`. */
