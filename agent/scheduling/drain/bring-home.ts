@@ -16,6 +16,8 @@ const MAX_ATTEMPTS = 3;
 const BUSY_TIMEOUT_MS = 60_000;
 const RETRY_DELAY_MS = 500;
 const MAX_ROUNDS = 60;
+// How long a home node that seems offline, but has not been declared dead, gets to fetch its guests.
+const SUSPECT_HOME_TIMEOUT_MS = 10_000;
 // The pause between the rounds of `gatherHome`, which waits for gossip to report that the other nodes have
 // stopped accepting processes. Also the interval of the wait for migrations in progress.
 const POLL_INTERVAL_MS = 250;
@@ -134,7 +136,7 @@ export async function gatherHome(
     if (wasSettled) break; // no process can have left since the check
     await pause(POLL_INTERVAL_MS);
   }
-  if (!abortSignal.aborted) reportOrphanedGuests(deps, report);
+  await reportOrphanedGuests(deps, report, abortSignal);
 }
 
 // A process can still leave through an earlier scheduler decision, until all online nodes have stopped
@@ -151,26 +153,28 @@ function isSettled({ agent, balancer }: GatherHomeDeps): boolean {
   );
 }
 
-function reportOrphanedGuests(
+// A home node that has stalled for a moment seems offline here, although that node is fetching its guests.
+async function reportOrphanedGuests(
   { agent, balancer }: GatherHomeDeps,
   report: (event: DrainEvent) => void,
-): void {
-  const online = new Set(
-    balancer
-      .nodes()
-      .filter(({ state }) => state === 'online')
-      .map(({ id }) => id),
-  );
-  for (const {
-    record: { pid },
-  } of agent.guests.all()) {
-    const home = homeNode(pid) ?? agent.peers.self.id;
-    if (!online.has(home))
-      report({
-        pid,
-        comm: agent.table.byPid(pid)?.stat.comm ?? 'process',
-        reason: `its home node ${agent.peers.name(home)} is unreachable`,
-        migratable: true,
-      });
-  }
+  abortSignal: AbortSignal,
+): Promise<void> {
+  const homeOf = (pid: number): number => homeNode(pid) ?? agent.peers.self.id;
+  const homeStateOf = (pid: number): string =>
+    balancer.nodes().find(({ id }) => id === homeOf(pid))?.state ?? 'left';
+  const listGuests = (): number[] => agent.guests.all().map(({ record }) => record.pid);
+  const orphans = new Set(listGuests().filter((pid) => homeStateOf(pid) !== 'online'));
+  const listRemaining = (): number[] => listGuests().filter((pid) => orphans.has(pid));
+  const mayBeFetched = (pid: number): boolean => !['dead', 'left'].includes(homeStateOf(pid));
+  const untilMs = performance.now() + SUSPECT_HOME_TIMEOUT_MS;
+  while (!abortSignal.aborted && performance.now() < untilMs && listRemaining().some(mayBeFetched))
+    await pause(POLL_INTERVAL_MS);
+  if (abortSignal.aborted) return;
+  for (const pid of listRemaining())
+    report({
+      pid,
+      comm: agent.table.byPid(pid)?.stat.comm ?? 'process',
+      reason: `its home node ${agent.peers.name(homeOf(pid))} is unreachable`,
+      migratable: true,
+    });
 }

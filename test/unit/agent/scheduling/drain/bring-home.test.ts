@@ -1,7 +1,7 @@
 // Tests how a node brings its migrated processes back home when those migrations are refused, for example
 // because another migration is in progress.
 import type { DrainEvent, Refusal } from '../../../../../proto';
-import { bringHome } from '../../../../../agent/scheduling/drain/bring-home';
+import { bringHome, gatherHome } from '../../../../../agent/scheduling/drain/bring-home';
 
 const PID = 65601;
 
@@ -38,4 +38,36 @@ test('reports the reason after three refused attempts', async () => {
     { treeCount: 1 },
     { pid: PID, comm: 'awk', reason: 'no', migratable: true },
   ]);
+});
+
+describe('while all processes return home', () => {
+  /** Returns the events on n3, whose one guest has a home node in `state`, and leaves after `stayMs`. */
+  async function reportsOnRemoteNode(state: string, stayMs: number): Promise<DrainEvent[]> {
+    const reports: DrainEvent[] = [];
+    const leavesAtMs = performance.now() + stayMs;
+    const agent = {
+      peers: { self: { id: 3 }, name: (id: number) => `n${id}` },
+      remoteTrees: { all: () => [] },
+      tasks: { remoteTasks: [] },
+      table: { byPid: () => undefined },
+      guests: { all: () => (performance.now() < leavesAtMs ? [{ record: { pid: PID } }] : []) },
+    };
+    const balancer = { nodes: () => [{ id: 1, state }], acceptsProcesses: () => false };
+    const dependencies = { agent, balancer } as unknown as Parameters<typeof gatherHome>[0];
+    await gatherHome(dependencies, (event) => void reports.push(event), new AbortController().signal);
+    return reports;
+  }
+
+  test.each(['suspect', 'unreachable'])(
+    'reports no guest that a briefly %s home node fetches',
+    async (state) => {
+      expect(await reportsOnRemoteNode(state, 300)).toEqual([]);
+    },
+  );
+
+  test('reports the guest of a dead home node', async () => {
+    expect(await reportsOnRemoteNode('dead', Infinity)).toMatchObject([
+      { pid: PID, reason: 'its home node n1 is unreachable' },
+    ]);
+  });
 });
