@@ -25,8 +25,10 @@ describe.each(SPAWN_METHODS)('started by %s', (_name, start) => {
       environment: { ADDED: 'one' },
     });
     stdin.end('told\n');
-    expect(await text(stdout)).toBe(`told ä b one ${process.env['PATH']}\n`);
-    expect(await text(stderr)).toMatch(/^wrong\n(pipe|socket):/);
+    // When a child exits, Node.js discards the output of each stream that has no reader yet.
+    const [output, errors] = await Promise.all([text(stdout), text(stderr)]);
+    expect(output).toBe(`told ä b one ${process.env['PATH']}\n`);
+    expect(errors).toMatch(/^wrong\n(pipe|socket):/);
     expect(await ended).toEqual({ code: 0, signal: null });
   });
 
