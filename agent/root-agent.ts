@@ -829,7 +829,7 @@ async function chooseNode(
     (await requests.clusterProcesses({ pids: [pid], withReasons: false, withRelatives: false, node: 0 }))
       .processes?.[0] ?? {};
   const userSets = { deny, ...(allow.length === 0 ? {} : { allow }) };
-  const sets = applyUntrustedRestrictions(userSets, agent.peers, pid, () =>
+  const sets = applyUntrustedRestrictions(userSets, agent, pid, () =>
     capabilities.hasUntrustedOptIn(
       treeProcessesAtHome(agent, pid).flatMap(({ outerPid }) => agent.table.byOuterPid(outerPid) ?? []),
     ),

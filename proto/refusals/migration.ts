@@ -189,6 +189,15 @@ export const MIGRATION_REFUSALS = {
     summary: 'Untrusted nodes do not send their own processes.',
     remedy: 'Start the program on a trusted node.',
   },
+  'untrusted-nodes-off': {
+    kind: 'not-permitted',
+    message: ({ node, home }: { node: string; home: string }) =>
+      `${node} is an untrusted node, and the home node ${home} sends no process to such nodes (untrusted.mode = "off")`,
+    advice: ({ home }: { home: string }) =>
+      `Choose a trusted node, or ask the administrator of ${home} to set \`untrusted.mode\` in krg.toml to "one-way" or "round-trip"; docs/admin/security.md compares the two.`,
+    summary: 'The administrator of the home node has not enabled untrusted nodes.',
+    remedy: 'Choose a trusted node, or set `untrusted.mode` on the home node.',
+  },
   'untrusted-needs-opt-in': {
     kind: 'not-permitted',
     message: ({ node, pid }: { node: string; pid: number }) =>
@@ -236,7 +245,7 @@ export const MIGRATION_REFUSALS = {
   'tainted-not-accepted': {
     kind: 'not-permitted',
     message: ({ node }: { node: string }) =>
-      `the process has run on an untrusted node, and ${node} accepts no such process (untrusted.accept_tainted)`,
+      `the process has run on an untrusted node, and ${node} accepts no such process (untrusted.mode is not "round-trip")`,
     summary: 'The administrator keeps tainted trees off the target.',
     remedy: 'Choose another node, or let the process finish on its untrusted node.',
   },

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { eventually } from './eventually';
 import type { Lab } from './lab';
-import { setUntrustedUsers } from './untrusted-opt-in';
+import { setUntrustedMode, setUntrustedUsers } from './untrusted-opt-in';
 import { joinNode } from './join-command';
 
 const SCRIPT = join(__dirname, 'hostile-krgd.cjs');
@@ -25,10 +25,11 @@ export class HostileAgent {
 
   /**
    * Joins `node` of a bare lab to the cluster of n1 as an untrusted node, and makes the node's agent hostile.
-   * Opts all users of n1 in to untrusted nodes. Run `krgadm init` on n1 first.
+   * Opts all users of n1 in to untrusted nodes, and lets their processes return. Run `krgadm init` on n1 first.
    */
   static async join(lab: Lab, node: string): Promise<HostileAgent> {
     await joinNode(lab, node, '--untrusted');
+    await setUntrustedMode(lab, 'n1', 'round-trip');
     await setUntrustedUsers(lab, 'n1', ['*']);
     return HostileAgent.replace(lab, node);
   }

@@ -10,6 +10,7 @@ import { startLab, type Lab } from '../helpers/lab';
 import { waitForBoot, login, machineFiles } from '../helpers/machines';
 import { eventually } from '../helpers/migration';
 import { nodeStates } from '../helpers/node-states';
+import { setUntrustedMode } from '../helpers/untrusted-opt-in';
 
 const FIRMWARE = '/usr/share/OVMF';
 const SCRIPTS = join(__dirname, '../../scripts');
@@ -133,6 +134,7 @@ describeWith('the netboot image', BUILD_TOOLS, () => {
       };
       expect(await joinCluster()).toBe('new');
 
+      await setUntrustedMode(lab, 'n1', 'round-trip');
       await run('n1', ['useradd', '-m', 'alice']);
       const program = login(
         lab,

@@ -1,5 +1,6 @@
-// Tests `untrusted.accept_tainted = false`, which keeps the code of untrusted nodes off a trusted node. n1 is the
-// home node and refuses tainted trees, n2 is an untrusted node, and n3 is a trusted node with the default setting.
+// Tests `untrusted.mode`, which decides whether the code of untrusted nodes may run on a trusted node. n1 is the
+// home node, and starts each test in the mode "one-way". n2 is an untrusted node. n3 is a trusted node in the mode
+// "round-trip", and n4 is a trusted node with the default settings.
 import { ATTACKER as ANNA, setprivFor } from '../helpers/attacker';
 import { joinNode } from '../helpers/join-command';
 import { startLab, type Lab } from '../helpers/lab';
@@ -7,6 +8,7 @@ import { eventually, locateProcess, migrateTo } from '../helpers/migration';
 import { waitUntilConnected } from '../helpers/node-client';
 import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
+import { setUntrustedMode } from '../helpers/untrusted-opt-in';
 
 const SETTINGS = `sed -i 's/^# interval = .*/interval = "2s"/; s/^# remote_timeout_s = .*/remote_timeout_s = 5/; s/^# home_timeout_s = .*/home_timeout_s = 4/' /etc/krg/krg.toml`;
 const RELOAD = 'kill -HUP $(fuser /run/krg/krgd.lock 2>/dev/null)';
@@ -17,17 +19,6 @@ const started: TestProcess[] = [];
 const onNode = (node: string, script: string): Promise<string> =>
   lab.output(node, ['sh', '-c', script], { cwd: '/' });
 
-async function setAcceptTainted(node: string, value: boolean): Promise<void> {
-  await onNode(
-    node,
-    `sed -i 's/^\\(# \\)\\?accept_tainted = .*/accept_tainted = ${value}/' /etc/krg/krg.toml; ${RELOAD}`,
-  );
-  await eventually(
-    () => onNode(node, 'krgadm config show | grep accept_tainted'),
-    (line) => line.includes(String(value)),
-  );
-}
-
 async function startProgram(...options: string[]): Promise<number> {
   const script = `cd /srv/job; exec krgrun ${options.join(' ')} sh -c 'echo $$; exec sleep 600'`;
   const run = lab.spawn('n1', [...setprivFor(ANNA), 'sh', '-c', script], { cwd: '/' });
@@ -36,22 +27,35 @@ async function startProgram(...options: string[]): Promise<number> {
 }
 
 beforeAll(async () => {
-  lab = await startLab({ nodes: 3, bare: true });
+  lab = await startLab({ nodes: 4, bare: true });
   await onNode('n1', 'krgadm init');
   await joinNode(lab, 'n2', '--untrusted');
-  await joinNode(lab, 'n3');
-  for (const node of ['n1', 'n2', 'n3']) await onNode(node, `${SETTINGS}; ${RELOAD}`);
-  await waitUntilConnected(lab, ['n1', 'n3']);
+  for (const node of ['n3', 'n4']) await joinNode(lab, node);
+  for (const node of ['n1', 'n2', 'n3', 'n4']) await onNode(node, `${SETTINGS}; ${RELOAD}`);
+  await waitUntilConnected(lab, ['n1', 'n3', 'n4']);
   await onNode(
     'n1',
     `krgadm cluster stop --stay; getent passwd ${ANNA} || useradd --uid ${ANNA} anna; install -d -o ${ANNA} /srv/job`,
   );
-  for (const node of ['n1', 'n2']) await setAcceptTainted(node, false); // an untrusted node ignores the setting
+  await setUntrustedMode(lab, 'n3', 'round-trip');
 }, 180_000);
+beforeEach(() => setUntrustedMode(lab, 'n1', 'one-way'));
 afterEach(() => {
   for (const run of started.splice(0)) run.kill('SIGKILL');
 });
 afterAll(() => lab.stop());
+
+test('a node with the default settings neither sends a tree to an untrusted node nor accepts a tainted tree', async () => {
+  const off = refusalText('untrusted-nodes-off', 'n2', 'n4', 'untrusted.mode');
+  const script = `krgrun --allow-untrusted --node n2 true; krgrun --allow-untrusted --allow n2 true
+    krgrun --allow-untrusted --home sh -c 'migrate $$ n2 & exec sleep 3'`;
+  const { stderr } = await lab.exec('n4', [...setprivFor(ANNA), 'sh', '-c', script], { cwd: '/' });
+  const refusals = stderr.split(/^(?=krgrun|migrate)/m);
+  expect(refusals).toEqual([0, 1, 2].map(() => expect.stringMatching(off) as string));
+  const pid = await startProgram('--allow-untrusted', '--node', 'n2');
+  const arrival = await lab.exec('n1', ['migrate', String(pid), 'n4'], { cwd: '/' });
+  expect(arrival.stderr).toMatch(refusalText('tainted-not-accepted', 'n4'));
+}, 120_000);
 
 test('refuses a tainted tree from every node, whoever requests the migration', async () => {
   const pid = await startProgram('--allow-untrusted', '--node', 'n2');
@@ -78,16 +82,16 @@ test('reports the tree that a drain of the untrusted node has to leave there', a
 }, 120_000);
 
 test('restarts a tainted job at home only after the administrator has changed the setting', async () => {
-  const pid = await startProgram('--allow-untrusted', '--survive', '--deny', 'n3', '--node', 'n2');
+  const pid = await startProgram('--allow-untrusted', '--survive', '--deny', 'n3,n4', '--node', 'n2');
   const findJob = async (): Promise<{ node: number; checkpointAgeMs: number } | undefined> =>
     (JSON.parse(await onNode('n1', 'krgadm jobs --json')) as { node: number; checkpointAgeMs: number }[])[0];
   await eventually(findJob, (job) => job?.node === 2 && job.checkpointAgeMs > 0, 60_000);
   await lab.kill('n2');
   await eventually(
     () => onNode('n1', 'krgadm log'),
-    (log) => new RegExp(`${pid}.*untrusted.accept_tainted`).test(log),
+    (log) => new RegExp(`${pid}.*untrusted.mode`).test(log),
     60_000,
   );
-  await setAcceptTainted('n1', true);
+  await setUntrustedMode(lab, 'n1', 'round-trip');
   await eventually(findJob, (job) => job?.node === 1, 60_000);
 }, 180_000);

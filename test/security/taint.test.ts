@@ -14,7 +14,7 @@ import { nodeStates } from '../helpers/node-states';
 import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
 import { HOMEFS_FIXTURES, PYTHON } from '../helpers/sandbox';
-import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
+import { setUntrustedMode, setUntrustedUsers } from '../helpers/untrusted-opt-in';
 import { HOLD_GHOSTS, watchForGhosts } from '../helpers/ghosts';
 import { joinNode } from '../helpers/join-command';
 
@@ -34,6 +34,7 @@ beforeAll(async () => {
   await onHome('krgadm init');
   hostile = await HostileAgent.join(lab, 'n2');
   await joinNode(lab, 'n3');
+  await setUntrustedMode(lab, 'n3', 'round-trip');
   await eventually(
     () => onHome('krgadm nodes'),
     (output) => /2:online.*3:online/s.test(nodeStates(output)),

@@ -5,6 +5,7 @@ import { startLab, type Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
 import { nodeStates } from '../helpers/node-states';
 import { joinNode } from '../helpers/join-command';
+import { setUntrustedMode } from '../helpers/untrusted-opt-in';
 
 /**
  * Makes a node checkpoint every 2 s and declare other nodes dead after a few seconds, and reloads the agent.
@@ -25,6 +26,7 @@ beforeAll(async () => {
     () => lab.output('n1', ['krgadm', 'nodes']),
     (output) => /3:online/.test(nodeStates(output)),
   );
+  await setUntrustedMode(lab, 'n1', 'round-trip');
   // The scheduler could otherwise evict the job from n1, which the job denies, during the job's launch.
   await runOnHome('krgadm cluster stop --stay');
 }, 120_000);

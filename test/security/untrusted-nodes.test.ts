@@ -8,7 +8,7 @@ import { eventually, migrateTo, tryMigrate, locateProcess } from '../helpers/mig
 import { methodsOf } from '../helpers/peer-server';
 import type { TestProcess } from '../helpers/running';
 import { refusalText } from '../helpers/refusal-matchers';
-import { setUntrustedUsers } from '../helpers/untrusted-opt-in';
+import { setUntrustedMode, setUntrustedUsers } from '../helpers/untrusted-opt-in';
 import type { Job } from '../../proto';
 import { formatRefusal } from '../../proto/errors';
 import { joinNode } from '../helpers/join-command';
@@ -55,6 +55,7 @@ beforeAll(async () => {
     () => lab.output('n1', ['krgadm', 'nodes', '--long']),
     (output) => /2 +n2 +\S+ +untrusted +\d/.test(output),
   );
+  await setUntrustedMode(lab, 'n1', 'round-trip');
   await setUntrustedUsers(lab, 'n1', [String(ATTACKER)]);
   // Turn automatic balancing off, so that each process stays where the test puts it.
   await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);

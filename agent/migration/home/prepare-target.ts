@@ -168,7 +168,7 @@ async function assertTrustRules(
     untrustedTargetRefusal(
       peers,
       target,
-      user === 'root' ? { kind: 'root' } : { kind: 'user', pid, hasOptIn },
+      user === 'root' ? { kind: 'root' } : { kind: 'user', pid, hasOptIn, mode: config.untrusted.mode },
     ) ??
     whyNotRestrictable(target, subject, description, goesToUntrusted) ??
     (goesToUntrusted ? whyInputWithheld(table, subject, description) : undefined);
@@ -179,7 +179,7 @@ async function assertTrustRules(
  * Repeats the check of the opt-in just before a commit. The user or the administrator may have ended the opt-in
  * while an untrusted target delayed the migration or remote exec.
  *
- * @throws {RefusalError} if the target is untrusted and the opt-in has ended
+ * @throws {RefusalError} if the target is untrusted and the opt-in has ended or `untrusted.mode` is now "off"
  */
 export function assertStillOptedIn(
   { config, peers }: Pick<AgentContext, 'config' | 'peers'>,
@@ -189,8 +189,10 @@ export function assertStillOptedIn(
 ): void {
   if (target.isUntrusted !== true || target.id === peers.self.id) return;
   const { choice } = taint ?? userSettingsOf(processes);
-  if (!hasOptedIn(choice, user !== 'root' && isUserListedNow(config.untrusted.users, user.uid)))
-    throw new RefusalError(refusal('untrusted-needs-opt-in', { node: target.name, pid }));
+  const { users, mode } = config.untrusted;
+  const hasOptIn = hasOptedIn(choice, user !== 'root' && isUserListedNow(users, user.uid));
+  const rejection = untrustedTargetRefusal(peers, target, { kind: 'user', pid, hasOptIn, mode });
+  if (rejection !== undefined) throw new RefusalError(rejection);
 }
 
 async function isOptedIn(

@@ -114,7 +114,9 @@ function whyTaintRefused(
   { config, peers }: Dependencies,
   offered: HomeFiles__Output | null,
 ): Refusal | undefined {
-  return offered?.confined !== true || config.untrusted.accept_tainted || peers.self.isUntrusted === true
+  return offered?.confined !== true ||
+    config.untrusted.mode === 'round-trip' ||
+    peers.self.isUntrusted === true
     ? undefined
     : refuse('tainted-not-accepted', { node: peers.self.name }).error;
 }

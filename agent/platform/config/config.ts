@@ -237,11 +237,14 @@ const configSchema = v.strictObject({
     }),
     {},
   ),
-  // The users whom the administrator opts in to untrusted nodes, and whether processes may come back from there.
+  // Whether processes go to untrusted nodes and come back, and the users whom the administrator opts in.
   untrusted: v.optional(
     v.strictObject({
+      mode: v.optional(
+        v.picklist(['off', 'one-way', 'round-trip'], '"off", "one-way" or "round-trip"'),
+        defaults.untrusted.mode,
+      ),
       users: v.optional(accountListSchema, [...defaults.untrusted.users]),
-      accept_tainted: v.optional(v.boolean(), defaults.untrusted.accept_tainted),
     }),
     {},
   ),

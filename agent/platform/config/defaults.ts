@@ -233,13 +233,13 @@ const DEFAULTS_TABLE = {
     ),
   },
   untrusted: {
+    mode: withReason(
+      'off',
+      'use of untrusted nodes; with "one-way", a process cannot return here and ends when its node shuts down; with "round-trip", a returning process can stall this node as a local user can; off until you choose',
+    ),
     users: withReason(
       [],
       'users and @groups whose processes may run on untrusted nodes without krgrun --allow-untrusted; nobody by default, because such a node can read and change its guests',
-    ),
-    accept_tainted: withReason(
-      true,
-      'whether this trusted node runs processes that have run on an untrusted node; on, so that a drain does not lose them, although such a process can stall this node as a local user can',
     ),
   },
   metrics: {

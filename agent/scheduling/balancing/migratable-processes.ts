@@ -201,11 +201,8 @@ export class MigratableProcesses {
       cpuMs:
         (guest?.cpuMsBefore ?? 0) +
         tree.reduce((sum, treeProcess) => sum + treeProcess.stat.cpuTicks * TICK_MS, 0),
-      ...applyUntrustedRestrictions(
-        this.denyIncompatibleCpus(nodes, root, tree),
-        this.agent.peers,
-        root.pid,
-        () => this.capabilities.hasUntrustedOptIn(tree),
+      ...applyUntrustedRestrictions(this.denyIncompatibleCpus(nodes, root, tree), this.agent, root.pid, () =>
+        this.capabilities.hasUntrustedOptIn(tree),
       ),
       migrationCount: guest?.nmigs ?? 0,
       migrationCostMs: estimateMigrationCostMs(

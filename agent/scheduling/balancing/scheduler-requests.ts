@@ -22,6 +22,7 @@ import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 type Dependencies = Pick<
   RootAgentContext,
   | 'cgroups'
+  | 'config'
   | 'files'
   | 'gossip'
   | 'gpus'
@@ -175,13 +176,15 @@ export class SchedulerRequests extends SettingsRequests {
 
   // Reports a taint, and says how to opt in if the cluster has untrusted nodes that the process may not use.
   private describeTrust(process: NodeProcess): string[] {
-    const { peers, table } = this.agent;
+    const { peers, table, config } = this.agent;
     if (peers.self.isUntrusted === true) return [];
     const isTainted = enclosingGuestOf(this.agent, process)?.record.sandbox?.isConfined === true;
     const taint = isTainted
       ? [`The process is tainted: it has run on an untrusted node, and ${TAINT_CONSEQUENCE}`]
       : [];
     const hasUntrustedNodes = peers.nodes.some(({ isUntrusted }) => isUntrusted === true);
+    if (hasUntrustedNodes && config.untrusted.mode === 'off')
+      return [...taint, `${peers.self.name} sends no process to untrusted nodes (untrusted.mode = "off")`];
     if (!hasUntrustedNodes || this.capabilities.hasUntrustedOptIn(table.treeOf(process))) return taint;
     return [
       ...taint,

@@ -3,7 +3,7 @@
 // tasks; see rootless-workload.ts.
 import { homeNode, homeOf } from '../../../proto';
 import type { ProcessSample } from '../../../scheduler/load/samples';
-import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import { taskNodeSets } from '../../cluster/rpc/untrusted-placement';
 import { isHidden } from '../../platform/linux/process-table';
 import type { RootAgentContext } from '../../root-context';
 import type { RunningTask } from '../../migration/tasks/hosted-task';
@@ -97,7 +97,7 @@ export class RootWorkload implements Workload {
         this.agent.bandwidth.average,
         nowMs,
       )
-      .map((sample) => ({ ...sample, ...applyUntrustedRestrictions({}, peers, sample.pid) }));
+      .map((sample) => ({ ...sample, ...taskNodeSets(peers, sample.pid) }));
     return {
       load: { ...load, guestRunnable: load.guestRunnable + guestTasks },
       processes: [...this.migratable.samples(load, nowMs), ...samples],

@@ -26,7 +26,7 @@ import type { RootAgentContext } from '../../root-context';
 import type { Balancer } from '../balancing/balancer';
 import { HOME_GPU_REASON } from '../../migration/trees/home-gpu';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
-import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import { applyUntrustedRestrictions, taskNodeSets } from '../../cluster/rpc/untrusted-placement';
 import type { PostcopyServer } from '../../migration/source/postcopy-server';
 import type { RunningTask } from '../../migration/tasks/hosted-task';
 import { enclosingGuestOf, isTreeRoot } from '../../migration/trees/nested-trees';
@@ -38,7 +38,7 @@ import type { IncomingMigrations } from '../../migration/target/incoming-migrati
 
 type Dependencies = Pick<
   RootAgentContext,
-  'cgroups' | 'journal' | 'remoteTrees' | 'guests' | 'peers' | 'table' | 'taskHost' | 'tasks'
+  'cgroups' | 'config' | 'journal' | 'remoteTrees' | 'guests' | 'peers' | 'table' | 'taskHost' | 'tasks'
 >;
 
 // Each round rescans the node for children of trees that could not leave, and for processes that started or
@@ -342,7 +342,7 @@ export class Drain {
     const tree = table.treeOf(process);
     return applyUntrustedRestrictions(
       intersectNodeSets(tree.map((treeProcess) => this.deps.capabilities.nodeSets(treeProcess))),
-      peers,
+      this.deps.agent,
       process.pid,
       () => this.deps.capabilities.hasUntrustedOptIn(tree),
     );
@@ -374,7 +374,7 @@ export class Drain {
       parent: undefined,
       isTreeRoot: true,
       mustLeave: isGuest || this.scope !== 'guests',
-      nodes: applyUntrustedRestrictions({}, peers, pid),
+      nodes: taskNodeSets(peers, pid),
       load: usage.cpus,
       rssBytes: usage.rssBytes,
     };

@@ -178,8 +178,8 @@ export class ExecPlacement {
       (await this.callers.mayBeConfined(pid, uid, 'control'))
     )
       return false;
-    const { peers, table } = this.agent;
-    const nodes = applyUntrustedRestrictions(record.nodes, peers, pid, () =>
+    const { table } = this.agent;
+    const nodes = applyUntrustedRestrictions(record.nodes, this.agent, pid, () =>
       this.capabilities.hasUntrustedOptIn([table.byOuterPid(pid) ?? []].flat()),
     );
     const estimate = this.estimateFor(pid, name, workMs);

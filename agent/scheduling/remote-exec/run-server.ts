@@ -617,7 +617,7 @@ export class RunServer {
       return { allow: [id] };
     // The program could not return. A program with allocated GPUs is pinned to its node anyway.
     if (gpus === undefined && mayRunOn(userSets, id) && hasTooManyGroups(process)) return { allow: [id] };
-    return applyUntrustedRestrictions(userSets, this.agent.peers, pid, () =>
+    return applyUntrustedRestrictions(userSets, this.agent, pid, () =>
       capabilities.includes('ALLOW_UNTRUSTED')
         ? caller.uid !== 0
         : this.capabilities.hasUntrustedOptIn([process]),
@@ -652,10 +652,12 @@ export class RunServer {
     userSets: NodeSets,
     sets: NodeSets,
   ): Result<never> {
-    const { peers } = this.agent;
+    const { peers, config } = this.agent;
     const excluded = peers.nodes.find(({ id }) => mayRunOn(userSets, id) && !mayRunOn(sets, id));
     const subject =
-      caller.uid === 0 ? ({ kind: 'root' } as const) : ({ kind: 'user', pid, hasOptIn: false } as const);
+      caller.uid === 0
+        ? ({ kind: 'root' } as const)
+        : ({ kind: 'user', pid, hasOptIn: false, mode: config.untrusted.mode } as const);
     const cause = excluded && untrustedTargetRefusal(peers, excluded, subject);
     return cause === undefined
       ? refuse('no-allowed-node-available', { nodeSets: formatNodeSets(sets, (id) => peers.name(id)) ?? '' })

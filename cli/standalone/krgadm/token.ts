@@ -23,6 +23,9 @@ const COLUMNS: readonly TableColumn[] = ['ID', 'EXPIRES', 'USED', 'FOR'].map((he
   align: 'left',
 }));
 
+const UNTRUSTED_MODE_NOTE =
+  'A node sends processes to untrusted nodes only if `untrusted.mode` is set in its krg.toml; see docs/admin/security.md.';
+
 /** Creates a token and prints the matching `krgadm join` command. */
 export async function createToken(options: TokenOptions, terminal: Terminal): Promise<number> {
   const hours = options.hours === undefined ? DEFAULT_HOURS : Number(options.hours);
@@ -42,6 +45,7 @@ export async function createToken(options: TokenOptions, terminal: Terminal): Pr
   const command = joinCommand(address, isRootlessAgent() || options.user !== undefined);
   if (options.json === true) printJson({ address, token, command }, terminal);
   else terminal.print(`${withToken(command, token)}\n`);
+  if (untrusted) terminal.warn(`${UNTRUSTED_MODE_NOTE}\n`);
   return 0;
 }
 

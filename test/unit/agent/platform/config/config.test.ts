@@ -38,7 +38,7 @@ test('uses defaults for omitted keys', () => {
     node: { id: 1, name: 'n1', address: '10.77.0.1', port: 7700 },
     tls: { ca: '/tls/ca.pem', cert: '/tls/cert.pem', key: '/tls/key.pem' },
     peers: [],
-    untrusted: { users: [], accept_tainted: true },
+    untrusted: { mode: 'off', users: [] },
     paths: { run: '/run/krg', state: '/run/krg/state', lib: '/var/lib/krg' },
     criu: { command: '/opt/krg/criu/criu', allow_untested: false },
     balance: {

@@ -102,7 +102,7 @@ test("reads each process's cgroup once per sample, although the trees overlap", 
     tasks: { nodeOf: () => undefined },
     guests: { get: () => undefined },
     peers: { self: { id: 1 }, nodes: [{ id: 2, isUntrusted: true }] },
-    config: { balance: { start_at_home: [] } },
+    config: { balance: { start_at_home: [] }, untrusted: { mode: 'round-trip' } },
     bandwidth: { average: 1, fixedMigrationCostMs: 1 },
   };
   const cgroups = { pathOf: jest.fn(), recordAt: () => '' };
