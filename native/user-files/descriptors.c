@@ -337,7 +337,11 @@ static void print_descriptor(const struct process_handle *process, const char *n
     struct stat file_stat = {0};
     snprintf(path, sizeof path, "fd/%.12s", name);
     snprintf(file, sizeof file, "fdinfo/%.12s", name);
-    if (read_proc_link(process->directory, path, link, sizeof link) < 0) return; /* closed in the meantime */
+    if (read_proc_link(process->directory, path, link, sizeof link) < 0) {
+        if (errno != ENAMETOOLONG) return; /* closed in the meantime */
+        snprintf(link, sizeof link, "at descriptor %d", atoi(name));
+        return print_open(CONTROL(open_descriptor, .error = ENAMETOOLONG, .link = link), name, &file_stat);
+    }
     if (strncmp(link, "socket:", strlen("socket:")) == 0 && print_socket(process, name, link)) return;
     if (!read_process_text(process, file, info, sizeof info)) return;
     long mount = read_fdinfo_number(info, "mnt_id:", 10);

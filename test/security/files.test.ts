@@ -192,6 +192,18 @@ test.each([
   },
 );
 
+test('refuses a process with an open file whose path the kernel cannot report', async () => {
+  const { run, pid } = await startPython(`import tempfile
+os.chdir(tempfile.mkdtemp(dir='/var/tmp'))
+for _ in range(21): os.mkdir('d' * 200); os.chdir('d' * 200)
+os.dup2(os.open('file', os.O_CREAT | os.O_RDWR), 9); os.closerange(3, 9); os.chdir('/')`);
+  expect(await migrationRefusal(pid)).toMatch(
+    refusalText('file-stat-failed', 'descriptor 9', 'ENAMETOOLONG'),
+  );
+  await lab.output('n1', ['kill', String(pid)]);
+  await run.result();
+});
+
 test('does not dump a program whose ACL lets the attacker execute, but not read', async () => {
   await createWithAcl('/var/tmp/acl-shell', '/bin/dash', 1);
   const run = startAsUser(lab, 'n1', `exec /var/tmp/acl-shell -c 'sleep 600 & echo $$; wait'`);
