@@ -13,14 +13,18 @@ import { setUntrustedMode } from '../helpers/untrusted-opt-in';
 const SETTINGS = `sed -i 's/^# interval = .*/interval = "2s"/; s/^# remote_timeout_s = .*/remote_timeout_s = 5/; s/^# home_timeout_s = .*/home_timeout_s = 4/' /etc/krg/krg.toml`;
 const RELOAD = 'kill -HUP $(fuser /run/krg/krgd.lock 2>/dev/null)';
 const REFUSAL = refusalText('tainted-not-accepted', 'n1');
+// Tries to create a user namespace once the file `go` exists.
+const PROBE_NAMESPACES = 'until [ -e go ]; do sleep 0.2; done; unshare --user true 2>result; sleep 600';
 let lab: Lab;
 const started: TestProcess[] = [];
 
 const onNode = (node: string, script: string): Promise<string> =>
   lab.output(node, ['sh', '-c', script], { cwd: '/' });
 
-async function startProgram(...options: string[]): Promise<number> {
-  const script = `cd /srv/job; exec krgrun ${options.join(' ')} sh -c 'echo $$; exec sleep 600'`;
+const startProgram = (...options: string[]): Promise<number> => startScript('exec sleep 600', options);
+
+async function startScript(body: string, options: readonly string[]): Promise<number> {
+  const script = `cd /srv/job; exec krgrun ${options.join(' ')} sh -c 'echo $$; ${body}'`;
   const run = lab.spawn('n1', [...setprivFor(ANNA), 'sh', '-c', script], { cwd: '/' });
   started.push(run);
   return Number((await run.waitForOutput(/^(\d+)\n/))[1]);
@@ -81,8 +85,15 @@ test('reports the tree that a drain of the untrusted node has to leave there', a
   await onNode('n1', 'krgadm node noblock n2');
 }, 120_000);
 
-test('restarts a tainted job at home only after the administrator has changed the setting', async () => {
-  const pid = await startProgram('--allow-untrusted', '--survive', '--deny', 'n3,n4', '--node', 'n2');
+test('restarts a tainted job at home only in the mode "round-trip", and without user namespaces', async () => {
+  const pid = await startScript(PROBE_NAMESPACES, [
+    '--allow-untrusted',
+    '--survive',
+    '--deny',
+    'n3,n4',
+    '--node',
+    'n2',
+  ]);
   const findJob = async (): Promise<{ node: number; checkpointAgeMs: number } | undefined> =>
     (JSON.parse(await onNode('n1', 'krgadm jobs --json')) as { node: number; checkpointAgeMs: number }[])[0];
   await eventually(findJob, (job) => job?.node === 2 && job.checkpointAgeMs > 0, 60_000);
@@ -94,4 +105,9 @@ test('restarts a tainted job at home only after the administrator has changed th
   );
   await setUntrustedMode(lab, 'n1', 'round-trip');
   await eventually(findJob, (job) => job?.node === 1, 60_000);
+  await onNode('n1', 'touch /srv/job/go');
+  await eventually(
+    () => onNode('n1', 'cat /srv/job/result 2>&1 || :'),
+    (text) => text.includes('Operation not permitted'),
+  );
 }, 180_000);

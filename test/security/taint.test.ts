@@ -574,14 +574,16 @@ describe('while an untrusted node delays a migration', () => {
 });
 
 test.each([
-  ['the administrator', (): Promise<unknown> => setUntrustedUsers(lab, 'n1', [])],
+  ['the administrator', 'untrusted-needs-opt-in', (): Promise<unknown> => setUntrustedUsers(lab, 'n1', [])],
+  ['the mode "off"', 'untrusted-nodes-off', (): Promise<unknown> => setUntrustedMode(lab, 'n1', 'off')],
   [
     'the user',
+    'untrusted-needs-opt-in',
     (pid: string) => asUser(lab, 'n1', `krgcapset --pid ${pid} -p -ALLOW_UNTRUSTED -i -ALLOW_UNTRUSTED`),
   ],
-])(
+] as const)(
   'does not commit a delayed remote exec after %s has ended the opt-in',
-  async (_who, revoke) => {
+  async (_who, code, revoke) => {
     await setUntrustedUsers(lab, 'n1', ['@volunteers']);
     try {
       await hostile.run('delete hostile.proceed');
@@ -594,8 +596,9 @@ test.each([
       await eventually(() => hostile.run<boolean>("return 'proceed' in hostile"), Boolean, 60_000);
       await revoke(pid);
       await hostile.run('hostile.proceed()');
-      expect((await launch.result()).stderr).toMatch(refusalText('untrusted-needs-opt-in'));
+      expect((await launch.result()).stderr).toMatch(refusalText(code));
     } finally {
+      await setUntrustedMode(lab, 'n1', 'round-trip');
       await setUntrustedUsers(lab, 'n1', []);
     }
   },

@@ -65,6 +65,17 @@ describe('while all processes return home', () => {
     },
   );
 
+  test('reports the guest of a home node that stays suspected', async () => {
+    jest.useFakeTimers();
+    try {
+      const reports = reportsOnRemoteNode('suspect', Infinity);
+      await jest.advanceTimersByTimeAsync(11_000);
+      expect(await reports).toMatchObject([{ pid: PID, reason: 'its home node n1 is unreachable' }]);
+    } finally {
+      jest.useRealTimers();
+    }
+  });
+
   test('reports the guest of a dead home node', async () => {
     expect(await reportsOnRemoteNode('dead', Infinity)).toMatchObject([
       { pid: PID, reason: 'its home node n1 is unreachable' },
