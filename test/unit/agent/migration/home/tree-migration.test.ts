@@ -93,7 +93,7 @@ async function runMigration(
     resume: () => actions.push('resume'),
   };
   const agent = {
-    config: { paths: { run: tmpdir(), state: tmpdir() } },
+    config: { untrusted: { mode: 'off', users: [] }, paths: { run: tmpdir(), state: tmpdir() } },
     peers: {
       self: { id: 1, name: 'n1' },
       name: (id: number) => `n${id}`,
