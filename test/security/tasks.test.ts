@@ -1,10 +1,11 @@
 // Security tests for tasks, the JavaScript programs that the agent starts on a user's behalf and migrates
 // without CRIU. A task must have no more privileges than its user, and must not be able to harm the agent.
 import { join } from 'node:path';
-import { asUser, ATTACKER, startAsUser } from '../helpers/attacker';
+import { asUser, ATTACKER, setprivFor, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { migrateTo } from '../helpers/migration';
 import { callAgent } from '../helpers/node-client';
+import { refusalText } from '../helpers/refusal-matchers';
 import type { TestProcess } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
 
@@ -61,6 +62,36 @@ test("starts nothing in a directory that another user has created at the caller'
   const { stdout, stderr } = await asUser(lab, 'n1', script);
   expect(stdout).toBe(`${base}/shared\n`.repeat(2) + '/\nrefused\n'.repeat(2));
   expect(stderr).toContain('belongs to another user');
+}, 60_000);
+
+test('lets only the owner migrate a task that a guest has launched', async () => {
+  const task = `export default { init: () => 0, async run(state, context) {
+    console.log('started');
+    for (;;) { await new Promise((done) => setTimeout(done, 50)); if (context.due()) await context.checkpoint(state); } } };`;
+  await lab.output('n1', ['sh', '-c', 'cat >/srv/guest-task.mjs'], { stdin: task, cwd: '/' });
+  const run = startAsUser(
+    lab,
+    'n1',
+    `cd /; exec krgrun --node n2 sh -c 'krgrun --home --task /srv/guest-task.mjs; :'`,
+  );
+  try {
+    await run.waitForOutput(/started/);
+    // The task has the PID of its krgrun outside the guests' PID namespace.
+    const pid = await lab.output('n2', [
+      'pgrep',
+      '-nu',
+      String(ATTACKER),
+      '-f',
+      '^[^ ]*(krgrun|node) .*guest-task',
+    ]);
+    const migrateAs = (uid: number): ReturnType<Lab['exec']> =>
+      lab.exec('n2', [...setprivFor(uid), 'migrate', pid, 'n1'], { cwd: '/' });
+    expect((await migrateAs(ATTACKER + 1)).stderr).toMatch(refusalText('process-not-permitted'));
+    expect(await migrateAs(ATTACKER)).toMatchObject({ code: 0 });
+  } finally {
+    run.kill('SIGKILL');
+    await lab.exec('n2', ['pkill', '-u', String(ATTACKER), '-f', 'guest-task']);
+  }
 }, 60_000);
 
 test('loads no module at run time from the working directory or its ancestors', async () => {

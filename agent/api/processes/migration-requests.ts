@@ -29,7 +29,16 @@ import type { ClusterRequests } from './cluster-requests';
 
 type Dependencies = Pick<
   RootAgentContext,
-  'config' | 'fileServers' | 'files' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table' | 'tasks'
+  | 'cgroups'
+  | 'config'
+  | 'fileServers'
+  | 'files'
+  | 'guests'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+  | 'tasks'
 >;
 
 const MIGRATE_TIMEOUT_MS = 600_000;
@@ -191,9 +200,13 @@ export class MigrationRequests implements Migrator {
     const target = isExplicitTarget
       ? this.agent.peers.findMember(request.target)
       : await this.coordinator.resolveTarget(request);
-    return target.ok
-      ? this.agent.tasks.migrate(request.pid, target.value, request.reason, request.limitRunnable)
-      : { refusal: toRefusalMessage(target.error) };
+    if (!target.ok) return { refusal: toRefusalMessage(target.error) };
+    const { pid, actor, reason, limitRunnable } = request;
+    // The check of the signal permission finds no process if the task's krgrun is a guest or has exited.
+    const uid = this.agent.tasks.uidOf(pid);
+    return uid === undefined || actor?.uid === 0 || actor?.uid === uid
+      ? this.agent.tasks.migrate(pid, target.value, reason, limitRunnable)
+      : { refusal: toRefusalMessage(refusal('process-not-permitted', { pid })) };
   }
 }
 

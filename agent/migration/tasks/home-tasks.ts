@@ -287,6 +287,11 @@ export class HomeTasks {
     return this.find(pid)?.task.node;
   }
 
+  /** Returns the UID of the user who launched the task, or undefined if this node has no task with this PID. */
+  uidOf(pid: number): number | undefined {
+    return this.find(pid)?.uid;
+  }
+
   /** Returns the task's total CPU time on all nodes, or undefined if this node has no task with this PID. */
   cpuMsOf(pid: number): number | undefined {
     return this.find(pid)?.task.cpuMs;
