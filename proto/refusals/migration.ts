@@ -121,6 +121,13 @@ export const MIGRATION_REFUSALS = {
     summary: "Untrusted nodes get only the home node's files.",
     remedy: 'Choose a trusted node.',
   },
+  'guest-child-on-untrusted-node': {
+    kind: 'not-permitted',
+    message: ({ node, pid }: { node: string; pid: number }) =>
+      `${node} is an untrusted node, and ${pid} descends from a migrated process, whose home node has not agreed to that placement`,
+    summary: 'A child that a process has forked on a remote node does not go to an untrusted node alone.',
+    remedy: 'Choose a trusted node, or migrate the whole tree.',
+  },
   'port-on-untrusted-node': {
     kind: 'cannot-move',
     message: ({ socket, node }: { socket: string; node: string }) =>

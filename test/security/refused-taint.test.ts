@@ -41,6 +41,8 @@ beforeAll(async () => {
     'n1',
     `krgadm cluster stop --stay; getent passwd ${ANNA} || useradd --uid ${ANNA} anna; install -d -o ${ANNA} /srv/job`,
   );
+  await onNode('n3', `getent passwd ${ANNA} || useradd --uid ${ANNA} anna`);
+  await onNode('n4', `getent passwd ${ANNA} || useradd --uid ${ANNA} anna`);
   await setUntrustedMode(lab, 'n3', 'round-trip');
 }, 180_000);
 beforeEach(() => setUntrustedMode(lab, 'n1', 'one-way'));
@@ -60,6 +62,36 @@ test('a node with the default settings neither sends a tree to an untrusted node
   const arrival = await lab.exec('n1', ['migrate', String(pid), 'n4'], { cwd: '/' });
   expect(arrival.stderr).toMatch(refusalText('tainted-not-accepted', 'n4'));
 }, 120_000);
+
+describe('the descendants of a program', () => {
+  const SEND_CHILD = `krgrun --allow-untrusted --node n2 true; krgrun --allow-untrusted --home sleep 60 >&- 2>&- & sleep 1; migrate $! n2; kill $!`;
+  const runOn = async (node: string, argv: readonly string[]): Promise<string[]> => {
+    const { stdout, stderr } = await lab.exec(node, [...setprivFor(ANNA), ...argv], { cwd: '/', stdin: '' });
+    return `${stdout}${stderr}`.match(/\[[a-z-]+]$/gm) ?? [];
+  };
+
+  test('of n4 do not reach an untrusted node under the mode of n3, where a guest has started them', async () => {
+    const argv = ['krgrun', '--files', 'node', '--node', 'n3', 'sh', '-c', SEND_CHILD];
+    expect(await runOn('n4', argv)).toEqual(Array(2).fill('[guest-child-on-untrusted-node]'));
+  }, 120_000);
+
+  test('of n4 do not reach an untrusted node under the mode of n3, where a task has started them', async () => {
+    const task = `import { spawnSync } from 'node:child_process';
+      export default { init: () => 0, run: () => String(spawnSync('sh', ['-c', ${JSON.stringify(SEND_CHILD)}]).stderr) };`;
+    await lab.output('n4', ['sh', '-c', 'cat >/srv/task.mjs'], { stdin: task, cwd: '/' });
+    expect(await runOn('n4', ['krgrun', '--node', 'n3', '--task', '/srv/task.mjs'])).toEqual(
+      Array(2).fill('[task-on-untrusted-node]'),
+    );
+  }, 120_000);
+
+  test('that has returned to its home node may go to an untrusted node', async () => {
+    const script = `until [ -e go-child ]; do sleep 0.2; done; krgrun --allow-untrusted --node n2 echo ran >child 2>&1`;
+    const pid = await startScript(script, ['--home']);
+    for (const node of ['n3', 'n1']) await migrateTo(lab, pid, node);
+    await onNode('n1', 'touch /srv/job/go-child');
+    expect(await eventually(() => onNode('n1', 'cat /srv/job/child 2>&- || :'), Boolean)).toBe('ran');
+  }, 120_000);
+});
 
 test('refuses a tainted tree from every node, whoever requests the migration', async () => {
   const pid = await startProgram('--allow-untrusted', '--node', 'n2');

@@ -21,6 +21,7 @@ import { TreeMigration, type FrozenOriginals } from './tree-migration';
 
 type Dependencies = Pick<
   AgentContext,
+  | 'cgroups'
   | 'config'
   | 'departureImages'
   | 'failpoints'
@@ -33,6 +34,7 @@ type Dependencies = Pick<
   | 'journal'
   | 'log'
   | 'migrationMetrics'
+  | 'guests'
   | 'nativeDirectory'
   | 'nativeSockets'
   | 'peers'

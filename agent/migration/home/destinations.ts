@@ -15,7 +15,15 @@ import { readDescription, unsafePointOf } from './migration-source';
 
 type Dependencies = Pick<
   AgentContext,
-  'config' | 'fileServers' | 'files' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+  | 'cgroups'
+  | 'config'
+  | 'fileServers'
+  | 'files'
+  | 'guests'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
 >;
 
 const DESCRIBE_TIMEOUT_MS = 5_000;

@@ -32,6 +32,9 @@ import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { isNodeLocal } from '../sandbox/run-paths';
+import { isForkedByGuest } from '../../cluster/rpc/process-claims';
+import { enclosingGuestOf } from '../trees/nested-trees';
+import { treeProcessesAtHome } from '../trees/processes-at-home';
 import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import type { AgentContext } from '../../context';
 
@@ -60,7 +63,15 @@ export interface MigrationSubject extends NodeLocalResources {
 
 type HomeContext = Pick<
   AgentContext,
-  'config' | 'files' | 'fileServers' | 'nativeDirectory' | 'peers' | 'table'
+  | 'cgroups'
+  | 'config'
+  | 'files'
+  | 'fileServers'
+  | 'guests'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
 >;
 
 /**
@@ -152,11 +163,12 @@ async function assertHomeAccount(
 // Rejects a placement that the rules for untrusted nodes and tainted trees forbid. Every migration, remote
 // exec and failover passes this check before the target learns anything about the tree.
 async function assertTrustRules(
-  { config, peers, table }: HomeContext,
+  agent: HomeContext,
   target: ClusterNode,
   subject: MigrationSubject,
   { description, source = 0 }: PrepareRequest,
 ): Promise<void> {
+  const { config, peers, table } = agent;
   const { pid, user } = subject;
   // A record from an earlier krg version has no taint, and hence no export list with which to confine the tree.
   if (subject.taint === undefined && !peers.isTrusted(source))
@@ -171,7 +183,9 @@ async function assertTrustRules(
       user === 'root' ? { kind: 'root' } : { kind: 'user', pid, hasOptIn, mode: config.untrusted.mode },
     ) ??
     whyNotRestrictable(target, subject, description, goesToUntrusted) ??
-    (goesToUntrusted ? whyInputWithheld(table, subject, description) : undefined);
+    (goesToUntrusted
+      ? (whyOriginForeign(agent, target, subject) ?? whyInputWithheld(table, subject, description))
+      : undefined);
   if (rejection !== undefined) throw new RefusalError(rejection);
 }
 
@@ -241,6 +255,24 @@ function whyStillConnected(
   description: PrepareRequest['description'],
 ): Refusal | undefined {
   return taint === undefined ? localConnectionRefusal(description ?? {}, node) : undefined;
+}
+
+// A guest's or a task's child has this node as its home, but holds data and streams from the node where the program
+// started. Only that node's settings could permit an untrusted node, and that node would not record the taint.
+function whyOriginForeign(
+  agent: HomeContext,
+  { name: node }: ClusterNode,
+  { pid, taint }: MigrationSubject,
+): Refusal | undefined {
+  if (taint !== undefined) return undefined;
+  const [root] = treeProcessesAtHome(agent, pid);
+  if (root !== undefined && agent.cgroups.isInTask(root.outerPid))
+    return refusal('task-on-untrusted-node', { node });
+  if (!isForkedByGuest(pid)) return undefined;
+  const ancestor = root && enclosingGuestOf(agent, root)?.record;
+  return ancestor?.home === agent.peers.self.id && !isForkedByGuest(ancestor.pid)
+    ? undefined
+    : refusal('guest-child-on-untrusted-node', { node, pid });
 }
 
 // A tainted tree's deputy reads only its controlling terminal, so a read from another terminal would wait forever.

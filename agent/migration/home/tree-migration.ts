@@ -38,6 +38,7 @@ import { endDowntime, expectDowntime } from '../../platform/daemon/downtime';
 
 type Dependencies = Pick<
   AgentContext,
+  | 'cgroups'
   | 'config'
   | 'departureImages'
   | 'failpoints'
@@ -46,6 +47,7 @@ type Dependencies = Pick<
   | 'homeLocks'
   | 'homeSockets'
   | 'log'
+  | 'guests'
   | 'nativeDirectory'
   | 'peers'
   | 'remoteTrees'
