@@ -247,7 +247,7 @@ export function createGatedServer(
 const admitWithinBudget: NonNullable<ServiceBinding['admit']> = (call, start) => {
   const { sender } = gatedCallOf(call);
   const budget = budgetOf(sender);
-  if (!isRestricted(sender) || budget.delayMs() === 0) return start();
+  if (!isRestricted(sender) || !budget.mustWait) return start();
   const work = (): void => queueMicrotask(start); // unmeasured, because `withCharges` charges the handler
   if (budget.admit(0, work)) call.on('cancelled', () => budget.withdraw(work));
   else start(OVER_BUDGET);
@@ -467,6 +467,8 @@ function gateResponses(sender: Sender): Interceptor {
 class ResponseListener implements InterceptingListener {
   private isWaiting = false;
   private isEnded = false;
+  /** The size of the latest message, if any. */
+  private messageBytes: number | undefined;
   /** The call's status, if the status arrived while a message was waiting. */
   private heldStatus: StatusObject | undefined;
   private deadlineTimer: NodeJS.Timeout | undefined;
@@ -485,17 +487,27 @@ class ResponseListener implements InterceptingListener {
   /** @param bytes null if a unary call has ended without a response */
   onReceiveMessage(bytes: Buffer | null): void {
     if (this.isEnded || bytes === null) return;
+    this.messageBytes = bytes.length;
+    this.awaitBudget(() => this.deliver(bytes));
+  }
+
+  // The status makes the caller process a unary reply. A sender could otherwise have many replies decoded first, and
+  // then send all their statuses together.
+  onReceiveStatus(received: StatusObject): void {
+    const { sender } = this.info;
+    if (received.code !== status.OK || this.isEnded || this.messageBytes === undefined) this.end(received);
+    else if (this.isWaiting) this.heldStatus = received;
+    else if (isRestricted(sender) && budgetOf(sender).mustWait) this.awaitBudget(() => this.end(received));
+    else this.end(received);
+  }
+
+  private awaitBudget(work: () => void): void {
     const { sender, deadline } = this.info;
     this.isWaiting = true;
-    if (!budgetOf(sender).admit(bytes.length, () => this.deliver(bytes))) this.fail(OVER_BUDGET);
+    if (!budgetOf(sender).admit(this.messageBytes ?? 0, work)) this.fail(OVER_BUDGET);
     // grpc-js stops its own deadline timer when the status arrives.
     else if (this.isWaiting && deadline !== Infinity)
       this.deadlineTimer = setTimeout(() => this.fail(OVER_BUDGET), deadline - Date.now());
-  }
-
-  onReceiveStatus(received: StatusObject): void {
-    if (this.isWaiting && received.code === status.OK) this.heldStatus = received;
-    else this.end(received);
   }
 
   private deliver(bytes: Buffer): void {

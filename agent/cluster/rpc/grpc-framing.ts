@@ -93,7 +93,7 @@ export class MessageSplitter {
       throw new Error('the peer has sent more incomplete messages than its budget allows');
     }
     this.reservedBytes += bytes;
-    budget.charge(FRAGMENT_COST_MS);
+    budget.chargeArrival(FRAGMENT_COST_MS);
   }
 
   private allocateMessage(): Buffer<ArrayBuffer> {

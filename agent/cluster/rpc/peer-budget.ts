@@ -1,9 +1,11 @@
 // Limits the share of the agent's main thread and memory that one peer's messages can take. The time is a
 // token bucket of CPU time. While the bucket is empty, the peer's messages wait undecoded, which slows an
 // honest sender through flow control and loses nothing. The waiting bytes count against the memory limit.
+// Restricted senders also share the limits of a group (budget-group.ts).
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
 import { TokenBucket } from '../../platform/daemon/token-bucket';
 import { readWorkClockMs } from '../../platform/daemon/work-clock';
+import { BudgetGroup, createGuarantee } from './budget-group';
 import { isTrustedKind, type NamedMember } from './member-names';
 
 export interface BudgetLimits {
@@ -31,6 +33,19 @@ const RESTRICTED: BudgetLimits = {
   maxPartialBytes: 96 << 20,
   measuresFrames: true,
 };
+// Machines without a certificate have a group of their own, so that they cannot delay the members' messages.
+const RESTRICTED_MEMBERS = new BudgetGroup({
+  cpuShare: 0.5,
+  burstMs: 500,
+  maxBytes: 256 << 20,
+  guaranteedBytes: 3 << 20,
+});
+const UNKNOWN_MACHINES = new BudgetGroup({
+  cpuShare: 0.25,
+  burstMs: 1000,
+  maxBytes: 144 << 20,
+  guaranteedBytes: 64 << 10,
+});
 // For a user's requests on view.sock, and the messages of the user's deputies and task runners.
 const LOCAL_USER: BudgetLimits = { cpuShare: 0.5, burstMs: 5000, maxWaitingBytes: 0, maxPartialBytes: 0 };
 // The cost of receiving any message, most of which is spent in grpc-js before the gate can measure.
@@ -41,6 +56,7 @@ export const MAX_OVERDRAFT_MS = 10_000;
 
 export class PeerBudget {
   private readonly cpuMs: TokenBucket;
+  private readonly guarantee = createGuarantee();
   /** The work of each waiting message, in order of arrival, with the bytes that the message is charged. */
   private readonly waiting = new Map<() => void, number>();
   private isScheduled = false;
@@ -51,38 +67,48 @@ export class PeerBudget {
   /** The HTTP/2 streams that the peer has open, including those of finished calls. Counted by call-account.ts. */
   openStreams = 0;
 
-  constructor(private readonly limits: BudgetLimits) {
+  constructor(
+    private readonly limits: BudgetLimits,
+    private readonly group?: BudgetGroup,
+  ) {
     this.cpuMs = new TokenBucket({ capacity: limits.burstMs, refillPerMs: limits.cpuShare });
   }
 
   /**
-   * Runs `work`, which handles a message of `messageBytes`, as soon as the peer has time left. Messages keep
+   * Runs `work`, which handles a message of `messageBytes`, as soon as the peer and its group have time left. Messages keep
    * their order. `work` must not throw, and must be a new function for each message.
    *
    * @returns false if the message was dropped, because too many bytes are waiting already
    */
   admit(messageBytes: number, work: () => void): boolean {
-    if (this.waiting.size === 0 && this.delayMs() === 0) {
+    if (!this.mustWait) {
       this.measure(work);
       return true;
     }
     const bytes = messageBytes + MESSAGE_OVERHEAD.bytes;
-    if (this.waitingBytes + bytes > this.limits.maxWaitingBytes) return false;
+    if (this.waitingBytes + bytes > this.limits.maxWaitingBytes || !this.reserveInGroup(bytes)) return false;
     this.waitingBytes += bytes;
     this.waiting.set(work, bytes);
     this.scheduleNext();
     return true;
   }
 
+  /** Whether `admit` would queue a message. */
+  get mustWait(): boolean {
+    return this.waiting.size > 0 || this.ownDelayMs() > 0 || this.group?.isContended === true;
+  }
+
   /** Drops a message that `admit` has queued. Does nothing if the message no longer waits. */
   withdraw(work: () => void): void {
-    this.waitingBytes -= this.waiting.get(work) ?? 0;
+    const bytes = this.waiting.get(work) ?? 0;
+    this.waitingBytes -= bytes;
+    this.group?.release(bytes);
     this.waiting.delete(work);
   }
 
   /** Reserves memory for a message in its wire format. Returns false if the peer has none left. */
   reserve(bytes: number): boolean {
-    if (this.partialBytes + bytes > this.limits.maxPartialBytes) return false;
+    if (this.partialBytes + bytes > this.limits.maxPartialBytes || !this.reserveInGroup(bytes)) return false;
     this.partialBytes += bytes;
     return true;
   }
@@ -90,6 +116,7 @@ export class PeerBudget {
   /** Returns memory from `reserve`. */
   release(bytes: number): void {
     this.partialBytes -= bytes;
+    this.group?.release(bytes);
   }
 
   /** Runs `work` now, and charges its CPU time. */
@@ -147,18 +174,35 @@ export class PeerBudget {
 
   /** Charges CPU time that was spent on the peer's behalf. */
   charge(ms: number): void {
+    this.chargeArrival(ms);
+    this.group?.charge(ms, this.guarantee);
+  }
+
+  /**
+   * Charges the arrival of a connection, call or fragment. The agent cannot delay an arrival, so the group is not
+   * charged: a flood would keep the group overdrawn, and stop the other senders.
+   */
+  chargeArrival(ms: number): void {
     this.cpuMs.take(ms, performance.now());
   }
 
-  /** Returns how long the peer must wait until its time is no longer overdrawn. */
+  /** Returns how long the peer must wait until neither its time nor its group's is overdrawn. */
   delayMs(): number {
-    return this.cpuMs.delayMs(performance.now());
+    return Math.max(this.ownDelayMs(), this.group?.delayMs() ?? 0);
   }
 
   /** True if forgetting the budget would give the peer no advantage. */
   get isIdle(): boolean {
     const isEmpty = this.waiting.size + this.partialBytes + this.runningHandlers + this.openStreams === 0;
     return isEmpty && this.cpuMs.isFull(performance.now());
+  }
+
+  private ownDelayMs(): number {
+    return this.cpuMs.delayMs(performance.now());
+  }
+
+  private reserveInGroup(bytes: number): boolean {
+    return this.group?.reserve(bytes, this.waitingBytes + this.partialBytes) ?? true;
   }
 
   // Handles one message per turn of the event loop, so that other peers and timers get their turns.
@@ -174,9 +218,14 @@ export class PeerBudget {
       this.isScheduled = false;
       this.scheduleNext();
     };
-    const delayMs = this.delayMs();
-    if (delayMs === 0) setImmediate(runNext);
-    else setTimeout(runNext, Math.ceil(delayMs));
+    const awaitTurn = (): void => {
+      const [bytes = 0] = this.waiting.values();
+      if (this.group === undefined) setImmediate(runNext);
+      else this.group.enqueue(runNext, bytes, this.guarantee);
+    };
+    const delayMs = this.ownDelayMs();
+    if (delayMs === 0) awaitTurn();
+    else setTimeout(awaitTurn, Math.ceil(delayMs));
   }
 }
 
@@ -197,7 +246,9 @@ export function budgetOf(sender: Sender): PeerBudget {
   if (existing !== undefined) return existing;
   if (budgets.size >= MAX_IDLE_BUDGETS)
     for (const [other, budget] of budgets) if (budget.isIdle) budgets.delete(other);
-  const budget = new PeerBudget(isRestricted(sender) ? RESTRICTED : TRUSTED);
+  const budget = isRestricted(sender)
+    ? new PeerBudget(RESTRICTED, 'unknownAt' in sender ? UNKNOWN_MACHINES : RESTRICTED_MEMBERS)
+    : new PeerBudget(TRUSTED);
   budgets.set(key, budget);
   return budget;
 }

@@ -67,7 +67,7 @@ function chargeOrDisconnect({ socket, sender }: Connection, costMs: number): voi
   if (!isRestricted(sender)) return;
   const budget = budgetOf(sender);
   if (budget.delayMs() > MAX_OVERDRAFT_MS) socket.destroy();
-  else budget.charge(costMs);
+  else budget.chargeArrival(costMs);
 }
 
 // grpc-js has the certificate converted and hashed again for each `getAuthContext`, several times per call.

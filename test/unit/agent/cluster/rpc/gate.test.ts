@@ -213,7 +213,7 @@ describe('a gated client', () => {
   test("holds a response while the peer has no time left, but not beyond the call's deadline", async () => {
     response = { body: frame(encode('Locate', { node: 1 })) };
     jest.useFakeTimers({ doNotFake: ['nextTick', 'queueMicrotask', 'setImmediate', 'performance'] });
-    jest.spyOn(budgetOf(sender), 'delayMs').mockReturnValue(1000);
+    budgetOf(sender).chargeArrival(2000); // overdraws the budget for about 4 s
     const admit = jest.spyOn(budgetOf(sender), 'admit');
     const expiring = callLocate({ deadline: Date.now() + 300 });
     const patient = callLocate();
@@ -224,9 +224,11 @@ describe('a gated client', () => {
     jest.advanceTimersByTime(300);
     expect(await expiring).toMatchObject({ code: status.RESOURCE_EXHAUSTED });
     const measure = jest.spyOn(budgetOf(sender), 'measure');
-    jest.advanceTimersByTime(2000);
-    expect(measure).toHaveBeenCalled();
+    jest.advanceTimersByTime(4000);
+    await nextTurn(); // the expired response has the first turn
+    jest.advanceTimersByTime(4000);
     expect(await patient).toMatchObject({ node: 1 });
+    expect(measure).toHaveBeenCalled();
   });
 });
 
