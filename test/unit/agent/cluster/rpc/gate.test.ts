@@ -224,9 +224,9 @@ describe('a gated client', () => {
     jest.advanceTimersByTime(300);
     expect(await expiring).toMatchObject({ code: status.RESOURCE_EXHAUSTED });
     const measure = jest.spyOn(budgetOf(sender), 'measure');
-    jest.advanceTimersByTime(4000);
+    jest.advanceTimersByTime(10_000);
     await nextTurn(); // the expired response has the first turn
-    jest.advanceTimersByTime(4000);
+    jest.advanceTimersByTime(10_000);
     expect(await patient).toMatchObject({ node: 1 });
     expect(measure).toHaveBeenCalled();
   });
