@@ -128,6 +128,14 @@ export const MIGRATION_REFUSALS = {
     summary: 'A child that a process has forked on a remote node does not go to an untrusted node alone.',
     remedy: 'Choose a trusted node, or migrate the whole tree.',
   },
+  'foreign-group-on-untrusted-node': {
+    kind: 'not-permitted',
+    message: ({ node, gid, name }: { node: string; gid: number; name: string }) =>
+      `${node} is an untrusted node, and the process runs with group ${gid}, of which ${name} is not a member`,
+    summary:
+      'A process with a primary group that its user lacks, as after `sudo -g`, stays off untrusted nodes.',
+    remedy: 'Choose a trusted node.',
+  },
   'port-on-untrusted-node': {
     kind: 'cannot-move',
     message: ({ socket, node }: { socket: string; node: string }) =>

@@ -187,7 +187,7 @@ export const TASKS_REFUSALS = {
   'task-user-not-accepted': {
     kind: 'not-permitted',
     message: ({ restriction }: { restriction: string }) => restriction,
-    summary: "The target is another user's rootless agent.",
+    summary: 'The target is the rootless agent of another user or primary group.',
     remedy: 'Choose another node.',
   },
 } satisfies RefusalDefinitions;

@@ -63,6 +63,14 @@ test('a node with the default settings neither sends a tree to an untrusted node
   expect(arrival.stderr).toMatch(refusalText('tainted-not-accepted', 'n4'));
 }, 120_000);
 
+test('keeps a process with a primary group that its user lacks off untrusted nodes', async () => {
+  const asGroup = ['setpriv', '--reuid', String(ANNA), '--regid', '1600', '--clear-groups'];
+  const launch = await lab.exec('n1', [...asGroup, 'krgrun', '--allow-untrusted', '--node', 'n2', 'true'], {
+    cwd: '/',
+  });
+  expect(launch.stderr).toMatch(refusalText('foreign-group-on-untrusted-node', 'group 1600'));
+}, 120_000);
+
 describe('the descendants of a program', () => {
   const SEND_CHILD = `krgrun --allow-untrusted --node n2 true; krgrun --allow-untrusted --home sleep 60 >&- 2>&- & sleep 1; migrate $! n2; kill $!`;
   const runOn = async (node: string, argv: readonly string[]): Promise<string[]> => {
@@ -75,14 +83,25 @@ describe('the descendants of a program', () => {
     expect(await runOn('n4', argv)).toEqual(Array(2).fill('[guest-child-on-untrusted-node]'));
   }, 120_000);
 
-  test('of n4 do not reach an untrusted node under the mode of n3, where a task has started them', async () => {
-    const task = `import { spawnSync } from 'node:child_process';
-      export default { init: () => 0, run: () => String(spawnSync('sh', ['-c', ${JSON.stringify(SEND_CHILD)}]).stderr) };`;
-    await lab.output('n4', ['sh', '-c', 'cat >/srv/task.mjs'], { stdin: task, cwd: '/' });
-    expect(await runOn('n4', ['krgrun', '--node', 'n3', '--task', '/srv/task.mjs'])).toEqual(
-      Array(2).fill('[task-on-untrusted-node]'),
-    );
-  }, 120_000);
+  test.each([
+    ['a task', SEND_CHILD],
+    [
+      'a returned child of a task',
+      `krgrun --node n1 sh -c 'touch /tmp/away; until [ -e /tmp/home ]; do sleep 0.2; done; ${SEND_CHILD}' &
+        until [ -e /tmp/away ] && migrate $! home 2>/dev/null; do sleep 0.2; done; touch /tmp/home; wait`,
+    ],
+  ])(
+    'of n4 do not reach an untrusted node under the mode of n3, where %s has started them',
+    async (_who, script) => {
+      const task = `import { spawnSync } from 'node:child_process';
+      export default { init: () => 0, run: () => String(spawnSync('sh', ['-c', ${JSON.stringify(script)}]).stderr) };`;
+      await lab.output('n4', ['sh', '-c', 'cat >/srv/task.mjs'], { stdin: task, cwd: '/' });
+      expect(await runOn('n4', ['krgrun', '--node', 'n3', '--task', '/srv/task.mjs'])).toEqual(
+        Array(2).fill('[task-on-untrusted-node]'),
+      );
+    },
+    120_000,
+  );
 
   test('that has returned to its home node may go to an untrusted node', async () => {
     const script = `until [ -e go-child ]; do sleep 0.2; done; krgrun --allow-untrusted --node n2 echo ran >child 2>&1`;

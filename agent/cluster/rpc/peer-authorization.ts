@@ -242,6 +242,19 @@ export function foreignUserReason(user: NamedUser, owner: Owner | undefined): st
 }
 
 /**
+ * Returns a reason for denial if a task would go to a rootless agent with another primary group than the owner's, as
+ * after `sudo -g`. The kernel does not let the owner trace such a task, but the agent could change the task's state.
+ */
+export function foreignGroupReason(
+  { gid, groupNames }: { readonly gid: number; readonly groupNames: Readonly<Record<number, string>> },
+  owner: Owner | undefined,
+): string | undefined {
+  return owner === undefined || gid === owner.gid || groupNames[gid] === owner.groupName
+    ? undefined
+    : `the rootless agent runs only tasks with its owner's primary group ${owner.gid}, and the task has group ${gid}`;
+}
+
+/**
  * Returns whether `actor` may control the tasks of this rootless agent, as only the owner and root on a
  * trusted node may. Always true without `owner`, as in a cluster that belongs to a single user.
  */

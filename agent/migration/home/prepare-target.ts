@@ -21,7 +21,7 @@ import { diskFullReason } from '../../platform/daemon/private-directory';
 import type { NodeLocalResources, Taint } from '../../platform/daemon/record-store';
 import { userNameOf } from '../../platform/linux/visiting-users';
 import { isUserListed, isUserListedNow } from '../../platform/linux/account-names';
-import { whyAccountRefused } from '../../platform/native/account-check';
+import { lookUpAccount, whyAccountRefused } from '../../platform/native/account-check';
 import { describeSocket } from '../../platform/linux/sockets';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
@@ -184,7 +184,9 @@ async function assertTrustRules(
     ) ??
     whyNotRestrictable(target, subject, description, goesToUntrusted) ??
     (goesToUntrusted
-      ? (whyOriginForeign(agent, target, subject) ?? whyInputWithheld(table, subject, description))
+      ? (whyOriginForeign(agent, target, subject) ??
+        whyInputWithheld(table, subject, description) ??
+        (await whyGroupForeign(agent, target, subject)))
       : undefined);
   if (rejection !== undefined) throw new RefusalError(rejection);
 }
@@ -261,8 +263,8 @@ function whyStillConnected(
 // started. Only that node's settings could permit an untrusted node, and that node would not record the taint.
 function whyOriginForeign(
   agent: HomeContext,
-  { name: node }: ClusterNode,
-  { pid, taint }: MigrationSubject,
+  { name: node }: Pick<ClusterNode, 'name'>,
+  { pid, taint }: Pick<MigrationSubject, 'pid' | 'taint'>,
 ): Refusal | undefined {
   if (taint !== undefined) return undefined;
   const [root] = treeProcessesAtHome(agent, pid);
@@ -270,9 +272,25 @@ function whyOriginForeign(
     return refusal('task-on-untrusted-node', { node });
   if (!isForkedByGuest(pid)) return undefined;
   const ancestor = root && enclosingGuestOf(agent, root)?.record;
+  // A program that has returned home is a guest here too.
   return ancestor?.home === agent.peers.self.id && !isForkedByGuest(ancestor.pid)
-    ? undefined
+    ? whyOriginForeign(agent, { name: node }, { pid: ancestor.pid, taint })
     : refusal('guest-child-on-untrusted-node', { node, pid });
+}
+
+// A user may signal and opt in a process with a group that the user lacks, but may not trace that process. On the
+// user's own untrusted node, the user would get the process's memory and the group's files.
+async function whyGroupForeign(
+  { nativeDirectory }: HomeContext,
+  { name: node }: ClusterNode,
+  { user, taint }: MigrationSubject,
+): Promise<Refusal | undefined> {
+  if (user === 'root' || taint !== undefined) return undefined;
+  const { name, memberships } = await lookUpAccount(nativeDirectory, user.uid);
+  // A user without an account gets no exports, and so is refused later.
+  return name === undefined || memberships.has(user.gid)
+    ? undefined
+    : refusal('foreign-group-on-untrusted-node', { node, gid: user.gid, name });
 }
 
 // A tainted tree's deputy reads only its controlling terminal, so a read from another terminal would wait forever.

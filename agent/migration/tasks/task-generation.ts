@@ -3,7 +3,7 @@
 // starts the task there, and requests checkpoints. home-task.ts is the caller.
 import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
 import { decodeRefusal } from '../../../proto/errors';
-import { foreignUserReason } from '../../cluster/rpc/peer-authorization';
+import { foreignGroupReason, foreignUserReason } from '../../cluster/rpc/peer-authorization';
 import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import type { Peers } from '../../cluster/rpc/peers';
@@ -55,7 +55,7 @@ export class TaskGeneration {
   ) {
     this.nodeName = hostContext.peers.name(node);
     const target = hostContext.peers.members.find(({ id }) => id === node);
-    const ownerReason = foreignUserReason(start, target?.owner);
+    const ownerReason = foreignUserReason(start, target?.owner) ?? foreignGroupReason(start, target?.owner);
     this.obstacle =
       ownerReason === undefined
         ? target && untrustedTargetRefusal(hostContext.peers, target, { kind: 'task' })

@@ -275,6 +275,14 @@ async function withEditedAccounts(script: string, action: () => Promise<void>): 
   }
 }
 
+test('keeps a task from the laptop if the task has a primary group that its owner lacks', async () => {
+  const asGroup = ['setpriv', '--reuid', String(ALICE), '--regid', '1600', '--clear-groups'];
+  const argv = [...asGroup, 'krgrun', '--node', 'laptop', '--task', LINES, '/'];
+  expect((await lab.exec('n2', argv, { cwd: '/' })).stderr).toMatch(
+    /has group 1600.*\[task-user-not-accepted]/,
+  );
+});
+
 test("separates the laptop's owner from another user who has the owner's UID on a node", async () => {
   const finished = join(scratch.path, 'finished');
   writeFileSync(finished, '');
