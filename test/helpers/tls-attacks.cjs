@@ -184,12 +184,12 @@ const ATTACKS = {
   },
 
   // The consumer of each frame takes longer than a time slice, as a parser does with a flood.
-  async costlyData() {
+  async costlyData(senders) {
     const [count, clients] = [countPerTurn(), []];
     while (clients.length < CONNECTIONS) {
       clients.push(tls.connect(address()));
       const [socket] = await once(server, 'secureConnection');
-      new FrameFilter(socket, 'server', 'attacker').on('data', () => {
+      new FrameFilter(socket, 'server', `attacker ${clients.length % Number(senders)}`).on('data', () => {
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 25);
         count();
       });

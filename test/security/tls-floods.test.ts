@@ -107,9 +107,12 @@ test('completes a burst of handshakes, but only four in one turn of the event lo
   expect(Number(await attack('handshakeBurst'))).toBeLessThanOrEqual(4);
 });
 
-test("delivers all data of a peer's costly connections, but reads few connections in one turn", async () => {
-  expect(Number(await attack('costlyData'))).toBeLessThanOrEqual(2);
-});
+test.each([1, 100])(
+  'delivers all data of costly connections from %d senders, but reads few in one turn',
+  async (senders) => {
+    expect(Number(await attack('costlyData', String(senders)))).toBeLessThanOrEqual(2);
+  },
+);
 
 test('a half-open client closes its connection if the server keeps sending after close_notify', async () => {
   expect(await attack('floodAfterClose')).toBe('data after the end of TLS');

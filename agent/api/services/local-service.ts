@@ -261,7 +261,7 @@ export class LocalService {
     });
     server
       .createConnectionInjector(ServerCredentials.createInsecure())
-      .injectConnection(new FrameFilter(socket, 'client', uid ? `local ${uid}` : undefined));
+      .injectConnection(new FrameFilter(socket, 'client', uid || undefined));
   }
 
   close(): void {

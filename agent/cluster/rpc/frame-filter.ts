@@ -77,11 +77,11 @@ export class FrameFilter extends Duplex {
   /** Runs during a write, and after the last one. */
   private writeTimer: NodeJS.Timeout | undefined;
 
-  /** @param sliceKey names the connections that share a time slice; see `shareReadSlice` */
+  /** @param sliceKey names the sender, if the connection shares a time slice; see `shareReadSlice` */
   constructor(
     readonly socket: Socket,
     peer: Role,
-    sliceKey?: string,
+    sliceKey?: number | string,
   ) {
     // The filter queues the parts of one chunk at most, because a high-water mark counts bytes and not objects.
     super({ readableHighWaterMark: 0 });

@@ -1,8 +1,9 @@
-// Bounds the time that one turn of the event loop spends on the sockets of a possible attacker. Node.js reads up to
+// Bounds the time that one turn of the event loop spends on the sockets of possible attackers. Node.js reads up to
 // 2 MiB of every readable socket per turn. The TLS and HTTP/2 work for those bytes happens before the gate (gate.ts)
 // sees a message, and the sender chooses how costly each byte is. A socket that waits here loses nothing.
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
+import { createGuarantee } from './budget-group';
 
 const SLICE_MS = 20;
 const MAX_READING_HANDSHAKES = 4;
@@ -24,45 +25,101 @@ function setReading(socket: Socket, isAllowed: boolean): void {
   else if (handle?.reading === true) handle.readStart();
 }
 
-/** The sockets that share one time slice per turn, in the order in which they resume. */
-class ReadGroup {
+/** The sockets of one sender, in the order in which they resume. */
+class Reader {
   readonly sockets = new Set<Socket>();
-  private sliceEndMs: number | undefined;
-  private isResting = false;
+  readonly guarantee = createGuarantee();
+  isStopped = false;
 
-  /** Call for each chunk. When the slice is used up, no socket of the group is read for as long again. */
-  onChunk(socket: Socket): void {
-    if (this.isResting) return setReading(socket, false);
-    const nowMs = performance.now();
-    if (this.sliceEndMs === undefined) setImmediate(() => (this.sliceEndMs = undefined));
-    this.sliceEndMs ??= nowMs + SLICE_MS;
-    if (nowMs < this.sliceEndMs) return;
-    if (this.sockets.delete(socket)) this.sockets.add(socket);
-    this.setResting(true);
-    setTimeout(() => this.setResting(false), SLICE_MS);
-  }
-
-  private setResting(isResting: boolean): void {
-    this.isResting = isResting;
-    for (const socket of this.sockets) setReading(socket, !isResting);
+  setStopped(isStopped: boolean): void {
+    if (isStopped === this.isStopped) return;
+    this.isStopped = isStopped;
+    for (const socket of this.sockets) setReading(socket, !isStopped);
   }
 }
 
-const groups = new Map<string, ReadGroup>();
+/**
+ * Gives all senders one time slice per turn, because one attacker can control many senders. When the slice is used
+ * up, no socket is read for the rest of the turn. A quiet sender, which is within its guarantee (budget-group.ts),
+ * resumes in the next turn. The other senders rest for as long as the slice took, and the least costly one resumes first.
+ */
+class ReadScheduler {
+  private readonly readers = new Map<string, Reader>();
+  /** The time of each sender in this turn. The time between two chunks counts for the sender of the first chunk. */
+  private readonly usedMs = new Map<string, number>();
+  private slice: { readonly startMs: number; key: string; chunkMs: number } | undefined;
+  private isSliceUsedUp = false;
+  private restTimer: NodeJS.Timeout | undefined;
 
-/** Makes `socket` share a time slice per turn of the event loop with the other sockets that have the same `key`. */
-export function shareReadSlice(socket: Socket, key: string): void {
+  add(socket: Socket, key: string): void {
+    const reader = this.readers.get(key) ?? new Reader();
+    this.readers.set(key, reader);
+    reader.sockets.add(socket);
+    socket.once('close', () => {
+      reader.sockets.delete(socket);
+      // A sender must not regain its guarantee by reconnecting.
+      for (const [other, { sockets, guarantee }] of this.readers)
+        if (sockets.size === 0 && guarantee.isFull(performance.now())) this.readers.delete(other);
+    });
+  }
+
+  onChunk(socket: Socket, key: string): void {
+    const reader = this.readers.get(key);
+    if (reader?.sockets.delete(socket) === true) reader.sockets.add(socket);
+    if (reader?.isStopped === true) setReading(socket, false);
+    const nowMs = performance.now();
+    if (this.slice === undefined) setImmediate(() => this.endTurn());
+    const slice = (this.slice ??= { startMs: nowMs, key, chunkMs: nowMs });
+    this.account(slice, nowMs);
+    slice.key = key;
+    if (this.isSliceUsedUp || nowMs - slice.startMs < SLICE_MS) return;
+    this.isSliceUsedUp = true;
+    for (const other of this.readers.values()) other.setStopped(true);
+  }
+
+  private account(slice: { readonly key: string; chunkMs: number }, nowMs: number): void {
+    this.usedMs.set(slice.key, (this.usedMs.get(slice.key) ?? 0) + nowMs - slice.chunkMs);
+    slice.chunkMs = nowMs;
+  }
+
+  private endTurn(): void {
+    const { slice } = this;
+    const nowMs = performance.now();
+    this.slice = undefined;
+    if (slice !== undefined && this.isSliceUsedUp) {
+      this.account(slice, nowMs);
+      for (const [key, ms] of this.usedMs) this.readers.get(key)?.guarantee.take(ms, nowMs);
+      for (const reader of this.readers.values()) reader.setStopped(reader.guarantee.balance(nowMs) < 0);
+      this.restTimer ??= setTimeout(() => this.endRest(), Math.min(nowMs - slice.startMs, MAX_REST_MS));
+    }
+    this.usedMs.clear();
+    this.isSliceUsedUp = false;
+  }
+
+  private endRest(): void {
+    this.restTimer = undefined;
+    const nowMs = performance.now();
+    // epoll reports the sockets in the order in which they resume.
+    const byBalance = (left: Reader, right: Reader): number =>
+      right.guarantee.balance(nowMs) - left.guarantee.balance(nowMs);
+    for (const reader of [...this.readers.values()].sort(byBalance)) reader.setStopped(false);
+  }
+}
+
+const [localUsers, otherMachines] = [new ReadScheduler(), new ReadScheduler()];
+
+/**
+ * Makes `socket` share a time slice per turn of the event loop. Local users share one slice, and other machines another.
+ *
+ * @param sender the UID of a local user, or a name for the sender on another machine
+ */
+export function shareReadSlice(socket: Socket, sender: number | string): void {
   if (socket.destroyed) return;
-  const group = groups.get(key) ?? new ReadGroup();
-  groups.set(key, group);
-  group.sockets.add(socket);
-  socket.once('close', () => {
-    group.sockets.delete(socket);
-    if (group.sockets.size === 0) groups.delete(key);
-  });
+  const [scheduler, key] = [typeof sender === 'number' ? localUsers : otherMachines, String(sender)];
+  scheduler.add(socket, key);
   const push = socket.push.bind(socket);
   socket.push = (chunk: Buffer | null): boolean => {
-    group.onChunk(socket);
+    scheduler.onChunk(socket, key);
     return push(chunk);
   };
 }
