@@ -168,7 +168,7 @@ async function assertTrustRules(
   subject: MigrationSubject,
   { description, source = 0 }: PrepareRequest,
 ): Promise<void> {
-  const { config, peers, table } = agent;
+  const { config, peers } = agent;
   const { pid, user } = subject;
   // A record from an earlier krg version has no taint, and hence no export list with which to confine the tree.
   if (subject.taint === undefined && !peers.isTrusted(source))
@@ -183,12 +183,22 @@ async function assertTrustRules(
       user === 'root' ? { kind: 'root' } : { kind: 'user', pid, hasOptIn, mode: config.untrusted.mode },
     ) ??
     whyNotRestrictable(target, subject, description, goesToUntrusted) ??
-    (goesToUntrusted
-      ? (whyOriginForeign(agent, target, subject) ??
-        whyInputWithheld(table, subject, description) ??
-        (await whyGroupForeign(agent, target, subject)))
-      : undefined);
+    (goesToUntrusted ? await whyNotDisclosable(agent, target, subject, description) : undefined);
   if (rejection !== undefined) throw new RefusalError(rejection);
+}
+
+// Applies the rules for a tree that is about to go to an untrusted node.
+async function whyNotDisclosable(
+  agent: HomeContext,
+  target: ClusterNode,
+  subject: MigrationSubject,
+  description: PrepareRequest['description'],
+): Promise<Refusal | undefined> {
+  return (
+    whyOriginForeign(agent, target, subject) ??
+    whyInputWithheld(agent.table, subject, description) ??
+    whyGroupForeign(agent, target, subject)
+  );
 }
 
 /**
