@@ -1,11 +1,16 @@
 // Tests the limits that all untrusted nodes share, because one attacker can control a classroom of such nodes.
 import { once } from 'node:events';
-import { createServer, type ServerHttp2Stream } from 'node:http2';
-import type { AddressInfo } from 'node:net';
+import { connect, createServer, type ClientHttp2Session, type ServerHttp2Stream } from 'node:http2';
+import { createServer as createTcpServer, Socket, type AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { TLSSocket } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
+import { chargeConnection } from '../../agent/cluster/rpc/connection-quota';
 import { createGatedClient } from '../../agent/cluster/rpc/gate';
 import { budgetOf, type PeerBudget, type Sender } from '../../agent/cluster/rpc/peer-budget';
+import { RpcServer } from '../../agent/cluster/rpc/rpc-server';
+import type { Logger } from '../../agent/platform/daemon/log';
+import { packageDefinition } from '../../proto';
 import { eventually } from '../helpers/eventually';
 
 const MIB = 1 << 20;
@@ -70,6 +75,60 @@ test('processes the replies of many nodes in separate turns, even if their statu
   }
 }, 60_000);
 
+describe('the quota of connections and streams', () => {
+  const log = { error: () => undefined } as unknown as Logger;
+  const asTls = (socket: Socket): TLSSocket =>
+    Object.assign(socket, { getPeerCertificate: () => ({}) }) as TLSSocket;
+
+  test('also counts the calls of unknown methods, whose answers the peer does not read', async () => {
+    const server = new RpcServer([{ service: packageDefinition['krg.Peer'] ?? {}, handlers: {} }], [], log);
+    const accepted: Socket[] = [];
+    const listener = createTcpServer((socket) => {
+      accepted.push(socket);
+      server.accept(asTls(socket), { id: 240, isUntrusted: true });
+    });
+    await once(listener.listen(0, '127.0.0.1'), 'listening');
+    const sessions: ClientHttp2Session[] = [];
+    try {
+      // Each connection stays below the limit of 512 concurrent streams.
+      while (sessions.length < 3) {
+        const session = connect(`http://127.0.0.1:${(listener.address() as AddressInfo).port}`).on(
+          'error',
+          () => undefined,
+        );
+        sessions.push(session);
+        await once(session, 'localSettings');
+        const socket = accepted.at(-1) as Socket;
+        const arrival = once(socket, 'data');
+        socket.write = () => false; // as if the send buffer were full
+        for (let call = 0; call < 450; call++)
+          session
+            .request({ ':method': 'POST', 'content-type': 'application/grpc' })
+            .on('error', () => undefined);
+        await arrival;
+      }
+      await eventually(() => Promise.resolve(accepted.some(({ destroyed }) => destroyed)), Boolean, 10_000);
+    } finally {
+      for (const each of [...sessions, ...accepted]) each.destroy();
+      server.close();
+      listener.close();
+    }
+  }, 60_000);
+
+  test('limits the connections of all nodes together, but leaves a share for each', async () => {
+    await nextTurn(); // the connections of the previous test close
+    const open = (sender: Sender, count: number): Socket[] =>
+      Array.from({ length: count }, () => new Socket()).filter(
+        (socket) => (chargeConnection(socket, sender), !socket.destroyed),
+      );
+    const sockets = classroom(10).flatMap((sender) => open(sender, 128));
+    const ofQuietNode = open({ id: 241, isUntrusted: true }, 4);
+    expect([sockets.length < 1700, ofQuietNode.length]).toEqual([true, 4]);
+    for (const socket of [...sockets, ...ofQuietNode]) socket.destroy();
+  });
+});
+
+// Must be the last test, because the fake clock leaves the shared budget with a debt in the future.
 test("gives many nodes half of the time, and does not delay a quiet node's small messages", async () => {
   await nextTurn(); // ends the group's last real turn
   const realNowMs = performance.now();

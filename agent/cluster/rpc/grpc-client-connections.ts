@@ -10,6 +10,7 @@ import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { InternalChannel } from '@grpc/grpc-js/build/src/internal-channel';
 import { Http2SubchannelConnector } from '@grpc/grpc-js/build/src/transport';
+import { chargeConnection } from './connection-quota';
 import { exposeFilteredSocket, FrameFilter } from './frame-filter';
 import { SENDER_OPTION } from './grpc-framing';
 import { memberOf } from './member-names';
@@ -54,6 +55,7 @@ function limitClientHandshakes(): void {
     const socket = await tcpConnect.call(this, address, options);
     const server = options[SENDER_OPTION];
     if (server !== undefined && isRestricted(server)) limitDialed(server, socket);
+    if (socket.destroyed) throw new Error('the quota of connections to such servers is used up');
     const abort = (): void => void socket.destroy(new Error('the handshake timed out'));
     this.handshakeTimer = setTimeout(abort, HANDSHAKE_TIMEOUT_MS).unref();
     return socket;
@@ -124,6 +126,7 @@ function limitDialed(server: Sender, socket: Socket): void {
   });
   for (const old of [...sockets].slice(0, -MAX_DIALED_PER_SERVER))
     old.destroy(new Error('too many connections to this server'));
+  chargeConnection(socket, server);
 }
 
 // A peer without a member's certificate is filtered too.

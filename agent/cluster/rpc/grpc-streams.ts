@@ -4,6 +4,7 @@
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { Server } from '@grpc/grpc-js';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
+import { chargeStream } from './connection-quota';
 import { exposeFilteredSocket } from './frame-filter';
 import { guardClientCalls } from './grpc-client-calls';
 import { guardClientConnections } from './grpc-client-connections';
@@ -60,6 +61,7 @@ function guardServers(): void {
       try {
         if (hasLongValue(headers)) throw new Error('a header is too long');
         exposeFilteredSocket(stream.session);
+        if (!chargeStream(stream)) throw new Error('the peer has too many streams');
         destroyWithSession(stream);
         coalesceQueuedChunks(stream);
         handle.call(this, interceptors, stream, headers);

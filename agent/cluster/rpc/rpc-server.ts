@@ -13,6 +13,7 @@ import {
   type ServerInterceptor,
 } from '@grpc/grpc-js';
 import { awakeMs } from '../../platform/daemon/awake-clock';
+import { chargeConnection } from './connection-quota';
 import { createGatedServer } from './gate';
 import type { ServiceBinding } from './handlers';
 import type { Logger } from '../../platform/daemon/log';
@@ -120,6 +121,7 @@ export class RpcServer {
     // A peer can connect from one port to two addresses of this node. The calls could not be told apart.
     if (this.connections.get(name)?.socket.destroyed === false) socket.destroy();
     else chargeOrDisconnect(connection, CONNECTION_COST_MS);
+    if (isRestricted(sender)) chargeConnection(socket, sender);
     if (socket.destroyed) return;
     cachePeerCertificate(socket);
     this.connections.set(name, connection);
