@@ -27,8 +27,9 @@
  * Keyrings belong to the user and not to a namespace. Since Linux 6.18, open_by_handle_at(2) can open a
  * user's other namespaces without the ptrace check that Landlock denies. Landlock forbids mounting, but not
  * a detached mount from fsopen(2), and every mount of cgroup2 consists of the node's own directories.
+ * syslog(2) shows the node's kernel log, unless kernel.dmesg_restrict is set.
  */
-#define CONFINEMENT_CALLS "add_key", "request_key", "keyctl", "open_by_handle_at", "fsopen"
+#define CONFINEMENT_CALLS "add_key", "request_key", "keyctl", "open_by_handle_at", "fsopen", "syslog"
 
 static void check(int result, const char *subject) {
     if (result != 0) errx(1, "libseccomp fails with error %d for %s", -result, subject);

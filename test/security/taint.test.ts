@@ -803,6 +803,7 @@ describe('a tainted tree at home', () => {
       // setns(2) with the type 0, with bits that the kernel ignores, and with CLONE_NEWUSER
       namespaces: `perl -e 'for (0, 1 << 32, 1 << 28) { syscall(308, -1, $_); exit 0 unless $!{ENOSYS} } exit 1'`,
       newMounts: `perl -e 'syscall(430, 0, 0); exit($!{ENOSYS} ? 1 : 0)'`, // fsopen(2)
+      kernelLog: `perl -e 'syscall(103, 10, 0, 0); exit($!{ENOSYS} ? 1 : 0)'`, // syslog(2)
       routing: `perl -e 'socket(S, 16, 3, 0); exit($!{ENOSYS} ? 1 : 0)'`, // AF_NETLINK, NETLINK_ROUTE
       sharedMemory: `ipcs -m | grep -w ${segment}`,
     };

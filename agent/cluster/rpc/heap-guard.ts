@@ -1,7 +1,8 @@
 // Keeps messages from other machines from exhausting the agent's memory. The budgets charge a sender only for
 // the memory that the gate knows about, but any code behind the gate may keep a part of a message. The guard
 // therefore measures the memory that is really in use, and makes the gate (gate.ts) and the relays refuse
-// input while memory is scarce. An attacker can then delay other senders, but cannot crash the agent.
+// input while memory is scarce. The guard refuses only messages; connection-quota.ts limits the connections
+// and streams that carry them.
 import { getHeapStatistics } from 'node:v8';
 import { collectGarbage } from '../../platform/daemon/garbage-collector';
 
