@@ -7,20 +7,27 @@ import { FRAME, type Frame } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 
 // The wait is part of the downtime, and a process that the tree has left behind can keep a file open forever.
-const TIMEOUT_MS = 500;
+// The limit counts the server's replies, so that the wait grows while the server or the agent gets no CPU.
+const MAX_POLLS = 200;
 const POLL_INTERVAL_MS = 2;
+const TIMEOUT_MS = 3000;
 
-/** Resolves when the server has no such file of the tree `pid`, has exited, or after 500 ms. Never rejects. */
+/**
+ * Resolves when the server has no such file of the tree `pid`, or has exited. Also resolves after 200 polls, which
+ * take about 0.5 s on an idle node, or after 3 s. Never rejects.
+ */
 export async function awaitClosedWriters(server: NativeLink, pid: number): Promise<void> {
   const deadlineMs = performance.now() + TIMEOUT_MS;
-  while (performance.now() < deadlineMs && (await countWriters(server, pid).catch(() => 0)) > 0)
+  for (let polls = 0; polls < MAX_POLLS && performance.now() < deadlineMs; polls++) {
+    if ((await countWriters(server, pid, deadlineMs).catch(() => 0)) === 0) return;
     await pause(POLL_INTERVAL_MS);
+  }
 }
 
-async function countWriters(server: NativeLink, pid: number): Promise<number> {
+async function countWriters(server: NativeLink, pid: number, deadlineMs: number): Promise<number> {
   const isReply = ({ type, payload }: Frame): boolean =>
     type === FRAME.treeWriters && decodeControl('TreeWriters', payload).pid === pid;
-  const reply = server.until(isReply, TIMEOUT_MS);
+  const reply = server.until(isReply, Math.ceil(deadlineMs - performance.now()));
   server.send(FRAME.treeWriters, encodeControl('TreeWriters', { pid }));
   return decodeControl('TreeWriters', (await reply).payload).count ?? 0;
 }

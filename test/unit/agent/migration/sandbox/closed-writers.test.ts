@@ -16,3 +16,14 @@ test('stops waiting if the server has exited', async () => {
   await expect(awaitClosedWriters(server as never, PID)).resolves.toBeUndefined();
   expect(server.send).toHaveBeenCalledTimes(1);
 });
+
+test('waits longer for a server that replies slowly', async () => {
+  const counts = [1, 1, 1, 1, 0];
+  const clock = jest.spyOn(performance, 'now').mockReturnValue(0);
+  const until = (): Promise<object> => {
+    clock.mockReturnValue(performance.now() + 200);
+    return Promise.resolve({ payload: encodeControl('TreeWriters', { pid: PID, count: counts.shift() }) });
+  };
+  await awaitClosedWriters({ send: jest.fn(), until } as never, PID).finally(() => clock.mockRestore());
+  expect(counts).toEqual([]);
+});
