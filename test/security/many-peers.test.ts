@@ -29,10 +29,10 @@ afterEach(() => {
 test('limits the memory of all untrusted nodes together, but leaves a share for each', () => {
   const budgets = classroom(10).map((sender) => budgetOf(sender));
   const holders = budgets.filter((budget) => budget.reserve(64 * MIB));
-  const [quietNode, stranger] = [budgets.at(-1) as PeerBudget, budgetOf({ unknownAt: '10.0.0.9' })];
+  const [quietNode, unknownMachine] = [budgets.at(-1) as PeerBudget, budgetOf({ unknownAt: '10.0.0.9' })];
   expect(holders).toHaveLength(4);
   expect([quietNode.reserve(2 * MIB), quietNode.reserve(2 * MIB)]).toEqual([true, false]);
-  expect([budgetOf({ id: 1 }).reserve(64 * MIB), stranger.reserve(MIB)]).toEqual([true, true]);
+  expect([budgetOf({ id: 1 }).reserve(64 * MIB), unknownMachine.reserve(MIB)]).toEqual([true, true]);
   for (const budget of holders) budget.release(64 * MIB);
   expect(quietNode.reserve(64 * MIB)).toBe(true);
   quietNode.release(66 * MIB);

@@ -67,6 +67,32 @@ test('limits the incomplete requests of all calls together, until the calls end'
   await untilIdle(sender);
 }, 30_000);
 
+// With no size, the shared budget would take the handler for a quiet node's small message, and start it immediately.
+test('queues a handler with the size of its request, if the request ends while the budget is overdrawn', async () => {
+  const sender = { id: 41, isUntrusted: true } as const;
+  const session = connect(await serve(sender, () => Promise.resolve({}), 'Roster')).on(
+    'error',
+    () => undefined,
+  );
+  const admit = jest.spyOn(budgetOf(sender), 'admit');
+  const request = packageDefinition['krg.Peer']?.Roster?.requestSerialize({
+    certificates: ['x'.repeat(900)],
+  }) as Buffer;
+  const header = Buffer.alloc(5);
+  header.writeUInt32BE(request.length, 1);
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': '/krg.Peer/Roster',
+    'content-type': 'application/grpc',
+  });
+  stream.write(Buffer.concat([header, request]));
+  await eventually(() => Promise.resolve(admit.mock.calls.length), Boolean);
+  budgetOf(sender).chargeArrival(1250);
+  await once(stream.end(), 'response');
+  expect(admit.mock.calls.map(([bytes]) => bytes)).toEqual([request.length, request.length]);
+  session.destroy();
+}, 30_000);
+
 test('limits the incomplete responses of all calls together, until the calls end', async () => {
   const sender = { id: 12, isUntrusted: true } as const;
   const server = createServer().listen(0, '127.0.0.1');

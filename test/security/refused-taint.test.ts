@@ -23,8 +23,8 @@ const onNode = (node: string, script: string): Promise<string> =>
 
 const startProgram = (...options: string[]): Promise<number> => startScript('exec sleep 600', options);
 
-async function startScript(body: string, options: readonly string[]): Promise<number> {
-  const script = `cd /srv/job; exec krgrun ${options.join(' ')} sh -c 'echo $$; ${body}'`;
+async function startScript(commands: string, options: readonly string[]): Promise<number> {
+  const script = `cd /srv/job; exec krgrun ${options.join(' ')} sh -c 'echo $$; ${commands}'`;
   const run = lab.spawn('n1', [...setprivFor(ANNA), 'sh', '-c', script], { cwd: '/' });
   started.push(run);
   return Number((await run.waitForOutput(/^(\d+)\n/))[1]);

@@ -204,6 +204,8 @@ interface GatedCall {
   readonly sender: Sender;
   /** Undefined for a trusted caller. */
   readonly account: CallAccount | undefined;
+  /** The size of the latest request, from which the cost of the handler is estimated. */
+  requestBytes: number;
 }
 
 // The metadata is the only object of a call that both an interceptor and the handler see.
@@ -245,11 +247,11 @@ export function createGatedServer(
 // A handler starts when its caller ends the request, so a caller could have all of its requests decoded first, and
 // then start all handlers together.
 const admitWithinBudget: NonNullable<ServiceBinding['admit']> = (call, start) => {
-  const { sender } = gatedCallOf(call);
+  const { sender, requestBytes } = gatedCallOf(call);
   const budget = budgetOf(sender);
   if (!isRestricted(sender) || !budget.mustWait) return start();
   const work = (): void => queueMicrotask(start); // unmeasured, because `withCharges` charges the handler
-  if (budget.admit(0, work)) call.on('cancelled', () => budget.withdraw(work));
+  if (budget.admit(requestBytes, work)) call.on('cancelled', () => budget.withdraw(work));
   else start(OVER_BUDGET);
 };
 
@@ -371,13 +373,15 @@ function gateRequests(
   chargeIncompleteRequests(call, sender, requestStream);
   const account = isRestricted(sender) ? new CallAccount(sender, http2StreamOf(call)) : undefined;
   const metadata = new Metadata();
-  gatedCalls.set(metadata, { sender, account });
+  const gated: GatedCall = { sender, account, requestBytes: 0 };
+  gatedCalls.set(metadata, gated);
   let [isEnded, isFirst] = [false, true];
   const deliver = (bytes: Buffer, pass: (message: unknown) => void): void => {
     if (!hasMemoryFor(bytes.length, isRestricted(sender))) return call.sendStatus(OUT_OF_MEMORY);
     const decoded = decodeMessage(path, 'request', bytes, sender);
     if ('problem' in decoded)
       return call.sendStatus({ code: status.INVALID_ARGUMENT, details: `${method}: ${decoded.problem}` });
+    gated.requestBytes = bytes.length;
     if (account === undefined || !isFirst) return pass(decoded.message);
     isFirst = false;
     // A field of type `bytes` keeps the whole wire format in memory.
