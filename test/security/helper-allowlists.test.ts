@@ -166,9 +166,9 @@ test("krgrun's filter and the filter for tainted processes deny exactly their ca
   expect(execFileSync(program, { encoding: 'utf8' }).trim().split('\n')).toEqual([
     ...[`x86-64 ${common}`, `x32 ${common}`, `i386 ${common}`],
     ...[
-      `x86-64 248 249 250 304 308 ${confined}`,
+      `x86-64 103 248 249 250 304 308 ${confined}`,
       `x32 ${[...Array(1024).keys()].join(' ')}`,
-      `i386 286 287 288 342 346 ${confined}`,
+      `i386 103 286 287 288 342 346 ${confined}`,
     ],
   ]);
 });
