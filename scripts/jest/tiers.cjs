@@ -81,6 +81,7 @@ const SANITIZED = [
   'integration/stream-relay',
   'integration/user-files',
   'security/exports',
+  'security/free-space',
 ].map((name) => `test/${name}.test.ts`);
 
 /** Returns the stage that runs `file`, a path relative to the repository. No tier runs the stage "machines". */

@@ -10,6 +10,7 @@
 #include "homefs/home/content-log.h"
 #include "homefs/home/entries.h"
 #include "homefs/home/exports.h"
+#include "homefs/home/free-space.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/page-twins.h"
@@ -133,7 +134,7 @@ int do_statfs(struct request *request) {
     struct statfs system;
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
-    int result = fstatfs(fd, &system) != 0 ? -errno : (int)sizeof *out;
+    int result = stat_usable_space(fd, &system) != 0 ? -errno : (int)sizeof *out;
     unpin_node(request->in.nodeid);
     *out = (struct fuse_statfs_out){.st = {.blocks = system.f_blocks,
                                            .bfree = system.f_bfree,
@@ -161,8 +162,11 @@ int do_setxattr(struct request *request) {
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
     int result = -EOPNOTSUPP;
-    if (!is_attribute_change_denied(request))
-        result = setxattr(proc_path(fd), request->name, value, in->size, (int)in->flags) != 0 ? -errno : 0;
+    if (!is_attribute_change_denied(request)) {
+        bool is_set = has_room_for_attribute(fd, in->size) &&
+                      setxattr(proc_path(fd), request->name, value, in->size, (int)in->flags) == 0;
+        result = is_set ? 0 : -errno;
+    }
     unpin_node(request->in.nodeid);
     return request->is_in_doubt && result == -EEXIST ? 0 : result;
 }

@@ -86,6 +86,7 @@ int enter_view(const struct user *user, const HomefsListen *config) {
     int view = create_view();
     if (view < 0 || fstat(view, &file) != 0 || !detach_working_directory())
         return fail("cannot create the root directory for the exports: %m") - 1;
+    is_restricted = true; /* for the broker too */
     if (!init_temp_directories(user, config))
         return fail("cannot start the broker for temporary files: %m") - 1;
     if (!enter_user_namespace())
@@ -94,7 +95,6 @@ int enter_view(const struct user *user, const HomefsListen *config) {
                1;
     if (chroot(SKELETON_PATH "/" VIEW_NAME) != 0)
         return fail("cannot enter the root directory for the exports: %m") - 1;
-    is_restricted = true;
     skeleton_dev = file.st_dev;
     return view;
 }

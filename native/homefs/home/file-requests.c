@@ -8,6 +8,8 @@
 #include "homefs/home/busy-programs.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/entries.h"
+#include "homefs/home/exports.h"
+#include "homefs/home/free-space.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/locks.h"
@@ -21,6 +23,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
@@ -229,6 +232,11 @@ int do_write(struct request *request) {
     int file = pin_handle(in->fh);
     if (file < 0) return file;
     bool mapped = (in->write_flags & FUSE_WRITE_CACHE) != 0, appends = !mapped && (in->flags & O_APPEND) != 0;
+    if (!(appends ? has_room(file, in->size) : has_room_for_write(file, in->offset, in->size))) {
+        if (mapped) note_failed_writeback(request->in.nodeid, file);
+        unpin_handle(in->fh);
+        return -ENOSPC;
+    }
     /* The kernel writes mapped pages back at any time, so the request itself names no process tree. */
     if (mapped) request->in.pid = mapping_tree_pid(in->fh);
     if (appends) log_overwrite(request->in.pid, file, END_OF_FILE, END_OF_FILE);
@@ -294,7 +302,7 @@ int do_fallocate(struct request *request) {
     if (file < 0) return file;
     uint64_t to = (in->mode & ~(uint32_t)FALLOC_FL_KEEP_SIZE) == 0 ? in->offset : END_OF_FILE;
     log_overwrite(request->in.pid, file, in->offset, to);
-    int result = fallocate(file, (int)in->mode, (off_t)in->offset, (off_t)in->length) != 0 ? -errno : 0;
+    int result = allocate_range(file, (int)in->mode, in->offset, in->length) != 0 ? -errno : 0;
     if (result == 0 && (in->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0)
         record_zeroed(request->in.nodeid, in->offset, in->offset + in->length);
     finish_file_change(request->in.pid, file);
@@ -314,6 +322,13 @@ int do_lseek(struct request *request) {
     return result;
 }
 
+/* Programs such as cp(1) request a huge size, and rely on the end of the source file. */
+static uint64_t bytes_to_copy(int source, uint64_t offset, uint64_t size) {
+    struct stat file;
+    if (fstat(source, &file) != 0) return size;
+    return offset < (uint64_t)file.st_size ? MIN(size, (uint64_t)file.st_size - offset) : 0;
+}
+
 int do_copy(struct request *request) {
     const struct fuse_copy_file_range_in *in = (const void *)request->argument;
     struct fuse_write_out *out = (void *)request->reply->body;
@@ -321,9 +336,10 @@ int do_copy(struct request *request) {
     int source = pin_handle(in->fh_in);
     if (source < 0) return source;
     int target = pin_handle(in->fh_out);
-    size_t size = in->len < 1U << 30 ? in->len : 1U << 30;
+    size_t size = MIN(in->len, is_server_restricted() ? MAX_GROWTH_STEP_BYTES : 1U << 30);
     if (target >= 0) log_overwrite(request->in.pid, target, in->off_out, in->off_out + size);
-    ssize_t length = target < 0 ? -1 : copy_file_range(source, &from, target, &to, size, 0);
+    bool fits = target >= 0 && has_room(target, bytes_to_copy(source, in->off_in, size));
+    ssize_t length = fits ? copy_file_range(source, &from, target, &to, size, 0) : -1;
     int result = target < 0 ? target : length < 0 ? -errno : (int)sizeof *out;
     if (target >= 0) {
         finish_file_change(request->in.pid, target);

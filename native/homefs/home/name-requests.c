@@ -8,6 +8,7 @@
 #include "homefs/home/entries.h"
 #include "homefs/home/exports.h"
 #include "homefs/home/file-requests.h"
+#include "homefs/home/free-space.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/mount-points.h"
@@ -97,7 +98,8 @@ static int reply_with_new_entry(struct request *request, int directory, uint32_t
 static int create_name(struct request *request, name_creator *create, uint32_t type) {
     int directory = pin_node(request->in.nodeid);
     if (directory < 0) return directory;
-    int result = idempotent_result(request, create(request, directory), EEXIST);
+    int result =
+        has_room(directory, 0) ? idempotent_result(request, create(request, directory), EEXIST) : -ENOSPC;
     if (result == 0) log_creation(request->in.pid, (uint32_t)request->in.nodeid, directory, request->name);
     if (result == 0) result = reply_with_new_entry(request, directory, type);
     unpin_node(request->in.nodeid);
@@ -205,6 +207,7 @@ static void update_node_name(int directory, uint32_t id, const char *name) {
 }
 
 static int rename_between(struct request *request, int from, int to, uint32_t new_parent, uint32_t flags) {
+    if ((flags & RENAME_WHITEOUT) != 0 && !has_room(from, 0)) return -ENOSPC; /* a whiteout is a new inode */
     bool exchanged = (flags & RENAME_EXCHANGE) != 0;
     uint32_t replaced = exchanged ? 0 : pin_by_name(to, request->second_name);
     int result = exchanged ? exchange_once(request, from, to)
@@ -244,6 +247,10 @@ int do_create(struct request *request) {
     bool temporary = request->in.opcode == FUSE_TMPFILE;
     int directory = pin_node(request->in.nodeid);
     if (directory < 0) return directory;
+    if (!has_room(directory, 0)) {
+        unpin_node(request->in.nodeid);
+        return -ENOSPC;
+    }
     int flags = home_open_flags(in->flags) | (temporary ? O_TMPFILE : O_CREAT | O_NOFOLLOW | O_NONBLOCK);
     if (!temporary && !request->is_in_doubt) flags |= (int)in->flags & O_EXCL;
     bool is_new = !temporary && inode_at(directory, request->name) == 0;
