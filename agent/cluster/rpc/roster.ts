@@ -38,6 +38,13 @@ const INITIAL_AUTHORITY = { node: 1, tenure: 0, term: 0, backedUpMs: 0 } as cons
 // Each announcement costs a disk write and a reconnect, so an untrusted member may not announce at will.
 const MIN_RESTRICTED_ANNOUNCEMENT_INTERVAL_MS = 2000;
 
+// A verification takes most of a millisecond, and a hostile peer can send hundreds of invalid entries in each
+// roster. An honest peer's outdated entries count too, but that peer catches up in the same exchange.
+const MAX_WASTED_VERIFICATIONS = 16;
+
+/** What became of a received entry. `wasted`: the entry was verified, and is invalid or outdated. */
+type Outcome = 'stored' | 'skipped' | 'wasted';
+
 // A map of signed entries by node ID, written through to disk.
 class EntryTable<Entry extends { readonly node: number; readonly signature: Buffer }> {
   private readonly entries = new Map<number, Entry>();
@@ -182,16 +189,17 @@ export class Roster extends EventEmitter<RosterEvents> {
     return this.merge({ removals: [removal] });
   }
 
-  /** Verifies and stores entries, for example those of a peer's roster. Returns whether the roster changed. */
-  merge({ certificates = [], removals = [], addresses = [], authority }: RosterEntries): boolean {
+  /**
+   * Verifies and stores entries, for example those of a peer's roster. Returns whether the roster changed.
+   * Ignores the remaining entries after a few invalid or outdated ones.
+   */
+  merge(entries: RosterEntries): boolean {
     const before = [...this.members.values()].filter((member) => !this.isRevoked(member));
-    const isChanged = [
-      ...removals.slice(0, MAX_NODE).map((removal) => this.applyRemoval(removal)),
-      ...certificates.slice(0, MAX_NODE).map((certPem) => this.applyCertificate(certPem)),
-      // After the certificates, which verify the announcements.
-      ...addresses.slice(0, MAX_NODE).map((announcement) => this.applyAddress(announcement)),
-      authority ? this.applyAuthority(authority) : false,
-    ].includes(true);
+    let [isChanged, wastedCount] = [false, 0];
+    for (const outcome of this.applyEach(entries)) {
+      isChanged ||= outcome === 'stored';
+      if (outcome === 'wasted' && ++wastedCount === MAX_WASTED_VERIFICATIONS) break;
+    }
     if (!isChanged) return false;
     this.emit('changed');
     for (const member of before) if (this.isRevoked(member)) this.emit('removed', member.id);
@@ -202,7 +210,8 @@ export class Roster extends EventEmitter<RosterEvents> {
   toMessage(): Roster__Output {
     return {
       digest: this.digest(),
-      certificates: [...this.members.values()].map(({ certPem }) => certPem),
+      // Sorted by ID, so that the first certificate on which two rosters differ is always merged.
+      certificates: this.holders.map(({ certPem }) => certPem),
       removals: this.removals.all,
       addresses: this.addresses.all,
       authority: this.authorityRecord ?? null,
@@ -235,42 +244,56 @@ export class Roster extends EventEmitter<RosterEvents> {
     return this.authorities.all.sort(compareAuthorities).at(-1);
   }
 
-  private applyCertificate(certPem: string): boolean {
-    if ([...this.members.values()].some((existing) => existing.certPem === certPem)) return false;
+  private *applyEach({
+    certificates = [],
+    removals = [],
+    addresses = [],
+    authority,
+  }: RosterEntries): Generator<Outcome> {
+    if (authority) yield this.applyAuthority(authority);
+    for (const removal of removals.slice(0, MAX_NODE)) yield this.applyRemoval(removal);
+    for (const certPem of certificates.slice(0, MAX_NODE)) yield this.applyCertificate(certPem);
+    // After the certificates, which verify the announcements.
+    for (const announcement of addresses.slice(0, MAX_NODE)) yield this.applyAddress(announcement);
+  }
+
+  private applyCertificate(certPem: string): Outcome {
+    if ([...this.members.values()].some((existing) => existing.certPem === certPem)) return 'skipped';
     const member = parseMemberCertificate(certPem, this.ca);
-    if (member === undefined) return false;
+    if (member === undefined) return 'wasted';
     const known = this.members.get(member.id);
     if (known && (tenureOf(member) - tenureOf(known) || member.validFromMs - known.validFromMs) <= 0)
-      return false;
+      return 'wasted';
     this.memberStore.write(member.id, { certPem });
     this.members.set(member.id, member);
     this.addresses.delete(member.id); // signed with the previous certificate's key
-    return true;
+    return 'stored';
   }
 
-  private applyRemoval(removal: SignedRemoval): boolean {
-    if (removal.tenure <= (this.removals.get(removal.node)?.tenure ?? -1) || !verifyRemoval(removal, this.ca))
-      return false;
+  private applyRemoval(removal: SignedRemoval): Outcome {
+    if (removal.tenure <= (this.removals.get(removal.node)?.tenure ?? -1)) return 'skipped';
+    if (!verifyRemoval(removal, this.ca)) return 'wasted';
     this.removals.set(removal);
-    return true;
+    return 'stored';
   }
 
   // A replayed announcement loses against the stored one. Comparing the addresses makes rosters converge even
   // if a node signs two addresses with one sequence number.
-  private applyAddress(announcement: SignedAddress): boolean {
+  private applyAddress(announcement: SignedAddress): Outcome {
     const { sequence = 0, address = '' } = this.addresses.get(announcement.node) ?? {};
     const isNewer =
       announcement.sequence > sequence ||
       (announcement.sequence === sequence && announcement.address > address);
     const isTooSoon = performance.now() < (this.nextAnnouncementMs.get(announcement.node) ?? 0);
-    if (!isNewer || isTooSoon || !this.isAnnouncedByNode(announcement)) return false;
+    if (!isNewer || isTooSoon) return 'skipped';
+    if (!this.isAnnouncedByNode(announcement)) return 'wasted';
     if (!isTrustedKind(this.members.get(announcement.node) ?? {}))
       this.nextAnnouncementMs.set(
         announcement.node,
         performance.now() + MIN_RESTRICTED_ANNOUNCEMENT_INTERVAL_MS,
       );
     this.addresses.set(announcement);
-    return true;
+    return 'stored';
   }
 
   private isAnnouncedByNode(announcement: SignedAddress): boolean {
@@ -278,12 +301,13 @@ export class Roster extends EventEmitter<RosterEvents> {
     return member !== undefined && verifyAddress(announcement, member.certPem);
   }
 
-  private applyAuthority(record: SignedAuthority): boolean {
+  private applyAuthority(record: SignedAuthority): Outcome {
     const previous = this.authority;
-    if (compareAuthorities(record, previous) <= 0 || !verifyAuthority(record, this.ca)) return false;
+    if (compareAuthorities(record, previous) <= 0) return 'skipped';
+    if (!verifyAuthority(record, this.ca)) return 'wasted';
     this.authorities.set(record);
     if (previous.node !== record.node) this.authorities.delete(previous.node);
-    return true;
+    return 'stored';
   }
 }
 

@@ -169,6 +169,38 @@ describe('the roster', () => {
     expect([roster.addCertificate(late), roster.addCertificate(early)]).toEqual([true, false]);
   });
 
+  test("stops verifying a peer's entries after a few invalid ones", async () => {
+    const [forged, valid] = [await certOf(foreignCa, 1), await certOf(clusterCa, 2)];
+    const removal = { node: 2, tenure: 0, removedMs: 1, signature: Buffer.alloc(64) };
+    const address = { node: 2, sequence: 1, address: '10.0.0.9', signature: Buffer.alloc(64) };
+    const roster = newRoster();
+    expect(roster.merge({ certificates: [forged, valid] })).toBe(true);
+    const verify = jest.spyOn(X509Certificate.prototype, 'publicKey', 'get');
+    for (const entries of [
+      { certificates: Array(200).fill(forged) },
+      { removals: Array(200).fill(removal) },
+      { addresses: Array(200).fill(address) },
+    ]) {
+      verify.mockClear();
+      expect(roster.merge(entries)).toBe(false);
+      expect(verify.mock.calls.length).toBeGreaterThan(0);
+      expect(verify.mock.calls.length).toBeLessThan(50);
+    }
+    verify.mockRestore();
+  });
+
+  test('converges even if each of two rosters has many outdated certificates', async () => {
+    const [left, right] = [newRoster(), newRoster()];
+    const later = new Date(now.getTime() + HOUR_MS);
+    // Each roster learns its outdated certificates first.
+    for (let id = 1; id <= 40; id++) (id <= 20 ? left : right).addCertificate(await certOf(clusterCa, id));
+    for (let id = 1; id <= 40; id++)
+      (id <= 20 ? right : left).addCertificate(await certOf(clusterCa, id, later));
+    left.merge(snapshotOf(right));
+    right.merge(snapshotOf(left));
+    expect(left.digest()).toEqual(right.digest());
+  });
+
   test('accepts only removals signed by the authority of this cluster', () => {
     const authority = new X509Certificate(clusterCa.certPem);
     const removal = signRemoval({ node: 2, tenure: 0, removedMs: 1 }, authority, clusterCa.keyPem);
