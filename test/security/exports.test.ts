@@ -19,13 +19,13 @@ import { FRAME } from '../../agent/platform/wire/frames';
 import { CONTROL_GID } from '../../agent/platform/native/peer-credentials';
 import { injectSyscall } from '../helpers/inject-syscall';
 import { eventually, scratchDirectory } from '../helpers/migration';
-import { FUSE, INVALIDATION, RawFuse } from '../helpers/raw-fuse';
+import { FUSE, INVALIDATION, RawFuse, type FuseReply } from '../helpers/raw-fuse';
 import { PYTHON, startHome, type StartedHome } from '../helpers/sandbox';
 
 const UID = 1234;
 const [READ, WRITE] = [0, 1];
 const [SET_MODE, SET_GID, SET_SIZE, BY_HANDLE] = [1, 4, 8, 64]; // FATTR_MODE, FATTR_GID, FATTR_SIZE and FATTR_FH
-const { EACCES, EBUSY, EINVAL, ENOLCK, EOPNOTSUPP, EPERM, EROFS, EXDEV } = constants.errno;
+const { EACCES, EBUSY, EINVAL, ENAMETOOLONG, ENOLCK, EOPNOTSUPP, EPERM, EROFS, EXDEV } = constants.errno;
 const AT_FDCWD = -100;
 const RACE_ROUNDS = 1000;
 // Replaces a path with new files of a user. Fails if one of these files gets a tree's mark, and so belongs to the tree.
@@ -619,6 +619,43 @@ test("kills no other user's process group that has taken the ID of a server's gr
   }
   expect((await Promise.all(exits)).map(([, signal]) => signal as string)).toEqual(['SIGTERM', 'SIGKILL']);
 }, 30_000);
+
+describe('deep directories, whose renames would block all path lookups of the home node', () => {
+  const MAX_DEPTH = 128;
+  const depthOf = (path: string): number => pathOf(path).split('/').length - 1;
+  const makeDirectory = (parent: number): Promise<FuseReply> =>
+    fuse.request(FUSE.mkdir, parent, Buffer.concat([encodeUint32s(0o755, 0), names('d')]));
+
+  // Returns the number of nested directories that the server creates, up to twice the limit.
+  async function nestDirectories(top: number): Promise<number> {
+    let count = 0;
+    for (let parent = top; count < 2 * MAX_DEPTH; count++) {
+      const { error, body } = await makeDirectory(parent);
+      if (error !== 0) break;
+      parent = Number(body.readBigUInt64LE(0));
+    }
+    return count;
+  }
+
+  test('cannot be created, or used for a rename', async () => {
+    const count = await nestDirectories(await nodeIdOf('anna/job'));
+    expect(depthOf('anna/job') + count).toBe(MAX_DEPTH + 1);
+    const deepest = `anna/job${'/d'.repeat(count)}`;
+    createOwned(`${deepest}/file`, 0o644, '');
+    expect([
+      await rename('anna/job', 'result', deepest, 'result'),
+      await rename(deepest, 'file', 'anna/job', 'file'),
+      await rename('anna/job', 'result', dirname(deepest), 'result'),
+    ]).toEqual([ENAMETOOLONG, ENAMETOOLONG, 0]);
+  });
+
+  test('cannot be created below a directory that has left its export', async () => {
+    createOwned('anna/job/leaving', 0o755);
+    const leaving = await nodeIdOf('anna/job/leaving');
+    fs.renameSync(pathOf('anna/job/leaving'), pathOf('anna/left'));
+    expect(await nestDirectories(leaving)).toBe(0);
+  });
+});
 
 test('creates no setuid or setgid program', async () => {
   expect(await create('anna/job', 'created', 0o6755)).toBe(0);

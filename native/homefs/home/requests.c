@@ -8,6 +8,7 @@
 #include "homefs/home/attribute-requests.h"
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/commit-gate.h"
+#include "homefs/home/depth-guard.h"
 #include "homefs/home/directory-requests.h"
 #include "homefs/home/entries.h"
 #include "homefs/home/file-requests.h"
@@ -171,22 +172,25 @@ static bool would_create_as_root(const struct fuse_in_header *in) {
 }
 
 /*
- * Runs a request that creates, removes or renames a name, unless the path is never served (hidden-paths.h).
- * The directories stay pinned from the check until the change. Otherwise a concurrent FUSE_FORGET and
- * FUSE_LOOKUP could give a checked node ID to another directory.
+ * Runs a request that creates, removes or renames a name, unless the path is never served (hidden-paths.h)
+ * or too deep (depth-guard.h). The directories stay pinned from the check until the change. Otherwise a
+ * concurrent FUSE_FORGET and FUSE_LOOKUP could give a checked node ID to another directory.
  */
 static int run_name_change(struct request *request, const struct operation *operation) {
     const struct fuse_rename_in *in = (const void *)request->argument;
     bool is_rename = operation->names == 2;
     uint64_t from = request->in.nodeid, to = is_rename ? in->newdir : from;
-    int result = pin_node(from);
-    if (result < 0) return result;
-    if ((result = pin_node(to)) >= 0) {
+    const int source = pin_node(from);
+    if (source < 0) return source;
+    const int target = pin_node(to);
+    int result = target;
+    if (target >= 0) {
+        bool is_too_deep = !is_within_depth_limit(source) || (is_rename && !is_within_depth_limit(target));
         if (is_rename) resolve_all_hidden_paths();
         bool changes_hidden =
             is_hidden_name(from, request->name) || (is_rename && is_hidden_name(to, request->second_name));
         count_name_change(1);
-        result = changes_hidden ? -EACCES : operation->run(request);
+        result = changes_hidden ? -EACCES : is_too_deep ? -ENAMETOOLONG : operation->run(request);
         count_name_change(-1);
         unpin_node(to);
     }
