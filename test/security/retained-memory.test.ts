@@ -528,7 +528,7 @@ describe('a short value that the agent stores', () => {
     }
     const rows = decoder.currentRows();
     expect(rows).toEqual(keys.map((_key, index) => Buffer.alloc(12, index + 1)));
-    expect(rows.filter(({ buffer }) => buffer.byteLength === 8 << 20).length).toBeLessThan(5);
+    expect(rows.filter(({ buffer }) => buffer.byteLength === 8 << 20)).toEqual([]);
   });
 });
 

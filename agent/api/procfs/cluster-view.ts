@@ -18,6 +18,7 @@ import type { NodeView, ViewSource } from './node-view';
 import { countCpus } from './totals';
 import { rebuildMachineText } from './untrusted-machine-files';
 import { dropContradictedRows, filterUntrustedRows } from './untrusted-rows';
+import { costOfView, ViewQuota } from './view-quota';
 import { maskCharacters } from '../../../proto/printable';
 
 const VIEW_TIMEOUT_MS = 1000; // a slower node is shown as stale
@@ -53,6 +54,7 @@ export class ClusterView {
   /** The unresponsive nodes to which a call is in progress. */
   private readonly probedNodes = new Set<number>();
   private readonly clocks = new ViewClocks();
+  private readonly quota = new ViewQuota();
   private currentSnapshot: Promise<unknown> = Promise.resolve();
   private queuedSnapshot: QueuedSnapshot | undefined;
 
@@ -61,10 +63,7 @@ export class ClusterView {
     private readonly source: ViewSource,
     private readonly userNameOf: (uid: number) => Promise<string>,
   ) {
-    agent.peers.on('removed', ({ id }) => {
-      this.lastViews.delete(id);
-      this.forgetReceivers(id);
-    });
+    agent.peers.on('removed', ({ id }) => this.forgetNode(id));
   }
 
   /**
@@ -142,7 +141,7 @@ export class ClusterView {
     const cached = this.lastViews.get(node.id);
     if (cached !== undefined && performance.now() - cached.atMs < STALE_VIEW_TTL_MS)
       return toNodePart(node, cached.nodeView, true);
-    this.lastViews.delete(node.id);
+    if (cached !== undefined) this.forgetNode(node.id);
     return toNodePart(node, { rows: [], uptimeMs: 0, machine: new Map() }, true);
   }
 
@@ -166,39 +165,37 @@ export class ClusterView {
       VIEW_TIMEOUT_MS,
     );
     const receivedMs = readUptimeMs();
-    const rows = answer.ok ? await this.acceptRows(node, receiver, answer.value) : undefined;
-    if (!answer.ok || rows === undefined) return void this.unresponsiveNodes.add(node.id);
+    const nodeView = answer.ok ? await this.acceptView(node, receiver, answer.value) : undefined;
+    if (nodeView === undefined) return void this.unresponsiveNodes.add(node.id);
     this.unresponsiveNodes.delete(node.id);
-    this.clocks.recordSample(node, answer.value.uptimeMs, sentMs, receivedMs);
-    const machine = budgetOf(node).measure(
-      () => new Map(answer.value.machine.map(({ name, text }) => [name, machineText(node, name, text)])),
-    );
-    const nodeView = { rows, uptimeMs: answer.value.uptimeMs, machine };
+    this.clocks.recordSample(node, nodeView.uptimeMs, sentMs, receivedMs);
     this.lastViews.set(node.id, { nodeView, atMs: performance.now() });
     return nodeView;
   }
 
-  // Applies a node's delta, and returns the node's rows that count. Returns undefined if the delta is invalid,
-  // or if the node's budget cannot pay for filtering the rows.
-  private async acceptRows(
+  // Returns the part of a node's view that counts. Returns undefined if the delta is invalid, or if an untrusted
+  // node exceeds its quota or its budget.
+  private async acceptView(
     node: ClusterNode,
     receiver: RowDeltaDecoder,
     reply: ProcViewReply__Output,
-  ): Promise<readonly Buffer[] | undefined> {
+  ): Promise<NodeView | undefined> {
+    const { peers } = this.agent;
     const budget = budgetOf(node);
-    const maxRows = node.isUntrusted === true ? MAX_UNTRUSTED_ROWS : MAX_ROWS;
-    const rows = budget.measure(() => {
-      const changed = reply.present.length > maxRows * KEY_BYTES ? undefined : splitRows(reply.rows, maxRows);
-      if (changed !== undefined) receiver.apply({ ...reply, rows: changed });
-      return changed && receiver.currentRows();
-    });
-    if (rows === undefined || node.isUntrusted !== true) return rows;
-    const pids = rows.map((row) => rowIds(row).tgid);
-    const guests = await this.agent.peers.confirmGuests(node, pids, VIEW_TIMEOUT_MS);
+    const reported = budget.measure(() => decodeView(node, receiver, reply));
+    if (reported === undefined || node.isUntrusted !== true) return reported;
+    const cost = costOfView(reported);
+    const untrustedCount = peers.nodes.filter(({ isUntrusted }) => isUntrusted === true).length;
+    if (!this.quota.reserve(node.id, cost, untrustedCount)) return void this.forgetNode(node.id);
+    const pids = reported.rows.map((row) => rowIds(row).tgid);
+    const guests = await peers.confirmGuests(node, pids, VIEW_TIMEOUT_MS);
     // The filter caches its results, so a large honest node that misses the timeout catches up in later calls.
-    return budget.mapInSlices(rows, ROWS_PER_SLICE, VIEW_TIMEOUT_MS, (slice) =>
+    const rows = await budget.mapInSlices(reported.rows, ROWS_PER_SLICE, VIEW_TIMEOUT_MS, (slice) =>
       filterUntrustedRows(node.id, slice, guests),
     );
+    if (rows === undefined) return undefined;
+    this.quota.lowerTo(node.id, cost); // this view replaces the cached one
+    return { ...reported, rows };
   }
 
   private receiverFor({ id, isUntrusted }: ClusterNode, kinds: readonly string[]): RowDeltaDecoder {
@@ -213,6 +210,12 @@ export class ClusterView {
     if (isUntrusted === true) this.forgetReceivers(id);
     receiversByNode.set(id, receiver);
     return receiver;
+  }
+
+  private forgetNode(node: number): void {
+    this.lastViews.delete(node);
+    this.forgetReceivers(node);
+    this.quota.lowerTo(node, 0);
   }
 
   private forgetReceivers(node: number): void {
@@ -243,6 +246,20 @@ export class ClusterView {
     const answer = await this.agent.peers.call(node, 'ProcFile', request, VIEW_TIMEOUT_MS);
     return answer.ok ? answer.value : unreachableReply;
   }
+}
+
+// Applies a node's delta, and returns the node's whole view. Returns undefined if the delta is invalid.
+function decodeView(
+  node: ClusterNode,
+  receiver: RowDeltaDecoder,
+  reply: ProcViewReply__Output,
+): NodeView | undefined {
+  const maxRows = node.isUntrusted === true ? MAX_UNTRUSTED_ROWS : MAX_ROWS;
+  const changed = reply.present.length > maxRows * KEY_BYTES ? undefined : splitRows(reply.rows, maxRows);
+  if (changed === undefined) return undefined;
+  receiver.apply({ ...reply, rows: changed });
+  const machine = new Map(reply.machine.map(({ name, text }) => [name, machineText(node, name, text)]));
+  return { rows: receiver.currentRows(), uptimeMs: reply.uptimeMs, machine };
 }
 
 // The kernel writes only printable ASCII, tabs and newlines into the machine-wide files.

@@ -60,6 +60,8 @@ const KEY_OFFSET = 4;
 export const KEY_BYTES = 8;
 /** The largest message. An honest node's rows fit, because a new receiver gets them all in one message. */
 const MAX_TOTAL_BYTES = 16 << 20;
+/** What a decoder may keep beyond twice the size of its rows. */
+const MAX_SLACK_BYTES = 256 << 10;
 
 // The sender chooses the keys, which as numbers could all collide in a map; see number-set.ts.
 const keyAt = (bytes: Buffer, offset: number): string => bytes.toString('base64', offset, offset + KEY_BYTES);
@@ -94,7 +96,9 @@ export class RowDeltaDecoder implements SeriesPosition {
   // A row is a view of the reply that brought the row, so one surviving row per reply would keep all replies.
   private compact(): void {
     const replies = new Set(this.currentRows().map(({ buffer }) => buffer));
-    if ([...replies].reduce((sum, { byteLength }) => sum + byteLength, 0) <= 2 * MAX_TOTAL_BYTES) return;
+    const keptBytes = replies.values().reduce((sum, { byteLength }) => sum + byteLength, 0);
+    const rowBytes = this.rows.values().reduce((sum, { length }) => sum + length, 0);
+    if (keptBytes <= 2 * rowBytes + MAX_SLACK_BYTES) return;
     const packed = Buffer.concat(this.currentRows());
     let offset = 0;
     for (const [key, { length }] of this.rows)

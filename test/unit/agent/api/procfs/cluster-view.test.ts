@@ -86,6 +86,73 @@ test("filters an untrusted node's rows only while the node's budget can pay", as
   expect(await countRows()).toBe(0);
 });
 
+describe('many untrusted nodes', () => {
+  const [HOSTILE_COUNT, HONEST] = [20, 30];
+  const TEXTS = { middle: '', tail: '', status: '' };
+
+  function replyOf(node: number, cmdline: string, rowCount: number, cpuinfo: Buffer): unknown {
+    const rows = Array.from({ length: rowCount }, (_, index) => {
+      const pid = localRange(node).low + index;
+      const ids = { pid, tgid: pid, uid: 0, gid: 0, startTicks: 1, processor: 0 };
+      return encodeRow({
+        ...ids,
+        ...TEXTS,
+        head: `${pid} (a) S${' 1'.repeat(18)}`,
+        cmdline,
+        files: new Map(),
+      });
+    });
+    const delta = new RowDeltaEncoder(node).encode(rows, { series: 0, generation: 0 });
+    return {
+      ...delta,
+      rows: Buffer.concat(rows),
+      uptimeMs: 0,
+      machine: [{ name: 'cpuinfo', text: cpuinfo }],
+    };
+  }
+
+  // The budgets of CPU time only delay the nodes, which can supply their data over many listings.
+  beforeEach(() => {
+    const budget = Object.getPrototypeOf(budgetOf({ id: 3, isUntrusted: true })) as ReturnType<
+      typeof budgetOf
+    >;
+    jest.spyOn(budget, 'charge').mockReturnValue();
+  });
+  afterEach(() => jest.restoreAllMocks());
+
+  test.each([
+    ['rows', 'x'.repeat(60_000), 200, Buffer.alloc(0), 128 << 20],
+    ['CPU descriptions', '', 0, Buffer.from(`${'x'.repeat(999)}\n`.repeat(2000)), 20 << 20],
+  ])(
+    'cannot inflate a listing with %s, or displace an honest node',
+    async (_, cmdline, rowCount, cpuinfo, maxBytes) => {
+      const self = { id: 1, name: 'n1' };
+      const ids = [...Array.from({ length: HOSTILE_COUNT }, (_none, index) => index + 3), HONEST];
+      const call = (node: number): Promise<unknown> => {
+        const value =
+          node === HONEST
+            ? replyOf(node, 'honest', 300, Buffer.alloc(0))
+            : replyOf(node, cmdline, rowCount, cpuinfo);
+        return Promise.resolve({ ok: true, value });
+      };
+      const nodes = [self, ...ids.map((id) => ({ id, name: `n${id}`, isUntrusted: true }))];
+      const peers = {
+        self,
+        nodes,
+        call,
+        on: () => undefined,
+        confirmGuests: () => Promise.resolve(new Map()),
+      };
+      const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
+      const cluster = new ClusterView({ peers } as never, localView as never, () => Promise.resolve('anna'));
+      const view = await cluster.snapshot([], { uid: 0, gid: 0 });
+      expect(view.length).toBeGreaterThan(maxBytes / 4);
+      expect(view.length).toBeLessThan(maxBytes);
+      expect(view.includes('honest')).toBe(true);
+    },
+  );
+});
+
 describe('private files in the cache', () => {
   const [ROOT, USER] = [0, 1000].map((uid) => ({ uid, gid: uid })) as [Reader, Reader];
   type Reader = { uid: number; gid: number };
