@@ -657,6 +657,17 @@ describe('deep directories, whose renames would block all path lookups of the ho
   });
 });
 
+test("obeys the kernel's limit on fanotify marks, each of which keeps an inode in memory", () => {
+  const FAN_UNLIMITED_MARKS = 0x20;
+  const groupFlags = server.home
+    .pids()
+    .flatMap((pid) => fs.readdirSync(`/proc/${pid}/fdinfo`).map((fd) => `/proc/${pid}/fdinfo/${fd}`))
+    .flatMap(
+      (path) => /^fanotify flags:(\w+)/m.exec(attempt(() => fs.readFileSync(path, 'utf8')) ?? '')?.[1] ?? [],
+    );
+  expect(new Set(groupFlags.map((flags) => parseInt(flags, 16) & FAN_UNLIMITED_MARKS))).toEqual(new Set([0]));
+});
+
 test('creates no setuid or setgid program', async () => {
   expect(await create('anna/job', 'created', 0o6755)).toBe(0);
   expect(await errnoOf(FUSE.mknod, 'anna/job', encodeUint32s(0o106755, 0, 0, 0), names('node'))).toBe(0);

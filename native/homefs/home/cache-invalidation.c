@@ -88,9 +88,9 @@ void set_invalidation_eventfds(int unapplied, int progress) {
     progress_fd = progress;
 }
 
-bool init_invalidation(void) {
+bool init_invalidation(bool limits_marks) {
     state = allocate_shared(sizeof *state, false);
-    return init_watches() && init_event_queue();
+    return init_watches(limits_marks) && init_event_queue();
 }
 
 /*

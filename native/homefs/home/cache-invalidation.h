@@ -12,9 +12,9 @@
 
 /*
  * Creates the fanotify group. Call as root, before supervise_worker(). Returns false with errno if this
- * kernel cannot watch directories.
+ * kernel cannot watch directories. See init_fanotify_groups() for `limits_marks`.
  */
-bool init_invalidation(void);
+bool init_invalidation(bool limits_marks);
 
 /*
  * Recovers the watches; call in each worker process. `is_restart` means that the previous worker was

@@ -14,9 +14,9 @@
 static int groups[MAX_FANOTIFY_GROUPS], indicator;
 static size_t group_count;
 
-static void create_groups(size_t wanted) {
+static void create_groups(size_t wanted, bool limits_marks) {
     const unsigned flags = FAN_CLASS_NOTIF | FAN_CLOEXEC | FAN_NONBLOCK | FAN_REPORT_DFID_NAME |
-                           FAN_REPORT_FID | FAN_UNLIMITED_MARKS;
+                           FAN_REPORT_FID | (limits_marks ? 0 : FAN_UNLIMITED_MARKS);
     for (group_count = 0; group_count < wanted; group_count++) {
         int group = groups[group_count] = fanotify_init(flags, O_RDONLY | O_CLOEXEC);
         if (epoll_ctl(indicator, EPOLL_CTL_ADD, group, &(struct epoll_event){.events = EPOLLIN}) != 0) return;
@@ -28,13 +28,13 @@ static void create_groups(size_t wanted) {
  * for each user and remote node, and for each job. Every server therefore charges its groups to an unused UID
  * of its own, and keeps root's capabilities meanwhile.
  */
-bool init_fanotify_groups(void) {
+bool init_fanotify_groups(bool limits_marks) {
     static const uid_t FIRST_UNUSED_UID = 0xff000000;
     indicator = epoll_create1(EPOLL_CLOEXEC);
     int secure_bits = prctl(PR_GET_SECUREBITS);
     bool keeps_capabilities = prctl(PR_SET_SECUREBITS, secure_bits | SECBIT_NO_SETUID_FIXUP) == 0;
     bool is_switched = keeps_capabilities && seteuid(FIRST_UNUSED_UID + (uid_t)getpid()) == 0;
-    create_groups(is_switched ? MAX_FANOTIFY_GROUPS : 1);
+    create_groups(is_switched ? MAX_FANOTIFY_GROUPS : 1, limits_marks);
     return (!is_switched || seteuid(0) == 0) &&
            (!keeps_capabilities || prctl(PR_SET_SECUREBITS, secure_bits) == 0) && group_count > 0;
 }

@@ -11,8 +11,12 @@
 
 enum { MAX_FANOTIFY_GROUPS = 16 };
 
-/* Call as root, before supervise_worker(). Returns false if fanotify is unavailable. */
-bool init_fanotify_groups(void);
+/*
+ * Call as root, before supervise_worker(). Returns false if fanotify is unavailable. Each mark keeps an inode
+ * in memory. With `limits_marks`, fs.fanotify.max_user_marks applies, which by default allows about 1 % of
+ * the memory.
+ */
+bool init_fanotify_groups(bool limits_marks);
 
 /* Returns a descriptor that poll(2) reports as readable while any group has events. */
 int fanotify_indicator(void);

@@ -322,11 +322,16 @@ int do_lseek(struct request *request) {
     return result;
 }
 
-/* Programs such as cp(1) request a huge size, and rely on the end of the source file. */
-static uint64_t bytes_to_copy(int source, uint64_t offset, uint64_t size) {
+/*
+ * Returns how much one FUSE_COPY_FILE_RANGE may copy. Programs such as cp(1) request a huge size, of which a
+ * restricted server must find room only for the rest of the source file.
+ */
+static size_t bytes_to_copy(int source, const struct fuse_copy_file_range_in *in) {
     struct stat file;
+    if (!is_server_restricted()) return MIN(in->len, 1U << 30);
+    const uint64_t size = MIN(in->len, MAX_GROWTH_STEP_BYTES);
     if (fstat(source, &file) != 0) return size;
-    return offset < (uint64_t)file.st_size ? MIN(size, (uint64_t)file.st_size - offset) : 0;
+    return in->off_in < (uint64_t)file.st_size ? MIN(size, (uint64_t)file.st_size - in->off_in) : 0;
 }
 
 int do_copy(struct request *request) {
@@ -336,9 +341,9 @@ int do_copy(struct request *request) {
     int source = pin_handle(in->fh_in);
     if (source < 0) return source;
     int target = pin_handle(in->fh_out);
-    size_t size = MIN(in->len, is_server_restricted() ? MAX_GROWTH_STEP_BYTES : 1U << 30);
+    size_t size = bytes_to_copy(source, in);
     if (target >= 0) log_overwrite(request->in.pid, target, in->off_out, in->off_out + size);
-    bool fits = target >= 0 && has_room(target, bytes_to_copy(source, in->off_in, size));
+    bool fits = target >= 0 && has_room(target, size);
     ssize_t length = fits ? copy_file_range(source, &from, target, &to, size, 0) : -1;
     int result = target < 0 ? target : length < 0 ? -errno : (int)sizeof *out;
     if (target >= 0) {

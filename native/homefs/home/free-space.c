@@ -46,8 +46,15 @@ bool has_room(int fd, uint64_t added_bytes) {
     return errno = ENOSPC, false;
 }
 
+/* A file system with shared extents, such as XFS or Btrfs, may allocate blocks for any write. */
+static bool overwrites_in_place(int file) {
+    struct statfs system;
+    return fstatfs(file, &system) == 0 && (is_in_memory(&system) || system.f_type == EXT4_SUPER_MAGIC);
+}
+
 bool has_room_for_write(int file, uint64_t offset, uint64_t size) {
     if (has_room(file, size)) return true;
+    if (!overwrites_in_place(file)) return errno = ENOSPC, false;
     const off_t hole = lseek(file, (off_t)offset, SEEK_HOLE); /* the end of the file counts as a hole */
     if (hole >= 0 && (uint64_t)hole - offset >= size) return true;
     return errno = ENOSPC, false;

@@ -26,7 +26,7 @@ int stat_usable_space(int fd, struct statfs *system);
 /* Whether the file system of `fd` may grow by an inode and by `added_bytes`. */
 bool has_room(int fd, uint64_t added_bytes);
 
-/* Whether a write of `size` bytes at `offset` fits, or only replaces existing data. Moves the file offset. */
+/* Whether a write of `size` bytes at `offset` fits, or replaces data in place. Moves the file offset. */
 bool has_room_for_write(int file, uint64_t offset, uint64_t size);
 
 /* Whether the file `fd` may get an extended attribute with a value of `size` bytes. */

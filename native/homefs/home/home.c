@@ -136,7 +136,8 @@ static void init_home(void) {
     if (!open_listener(config->transport)) report_fatal(failure());
     if (config->locks != NULL && !open_lock_listener(config->locks))
         report_fatal("cannot listen on the lock handover socket");
-    if (!init_invalidation()) report_fatal("cannot watch for file changes: fanotify is unavailable");
+    if (!init_invalidation(config->exports_only))
+        report_fatal("cannot watch for file changes: fanotify is unavailable");
     if (!init_barriers(config->barrier)) report_fatal("cannot listen on the barrier socket");
     /* A restricted server must hold no directory outside its view. */
     if (config->undo_directory != NULL && !config->exports_only)

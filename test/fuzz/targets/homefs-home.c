@@ -46,7 +46,8 @@ void *__wrap_allocate_shared(size_t size, bool survives_reset) {
 }
 
 /* Closing a fanotify group takes milliseconds, so no file is watched. */
-bool __wrap_init_fanotify_groups(void) {
+bool __wrap_init_fanotify_groups(bool limits_marks) {
+    (void)limits_marks;
     return true;
 }
 
@@ -93,7 +94,7 @@ static void recover_nodes_with_few_descriptors(void) {
 
 static void start_server(void) {
     REQUIRE(mkdir("empty", 0755) == 0 && mkdir("home", 0755) == 0 && mkdir("home/d", 0755) == 0);
-    REQUIRE(symlink("a", "home/l") == 0 && init_invalidation());
+    REQUIRE(symlink("a", "home/l") == 0 && init_invalidation(false));
     init_hidden_paths();
     add_hidden_path(INPUT_DIRECTORY "/home/h", 0);
     init_nodes(open("home", O_PATH), open("empty", O_PATH));
