@@ -63,6 +63,14 @@ test('a node with the default settings neither sends a tree to an untrusted node
   expect(arrival.stderr).toMatch(refusalText('tainted-not-accepted', 'n4'));
 }, 120_000);
 
+test('tells the administrator and the user about the mode that keeps untrusted nodes idle', async () => {
+  const token = await lab.exec('n1', ['krgadm', 'token', 'create', '--untrusted', '--once']);
+  expect(token.stdout + token.stderr).toContain('only if `untrusted.mode` is set');
+  await setUntrustedMode(lab, 'n1', 'off');
+  const pid = await startProgram('--allow-untrusted', '--home');
+  expect(await onNode('n1', `krgadm why ${pid}`)).toContain('n1 sends no process to untrusted nodes');
+}, 120_000);
+
 test('keeps a process with a primary group that its user lacks off untrusted nodes', async () => {
   const asGroup = ['setpriv', '--reuid', String(ANNA), '--regid', '1600', '--clear-groups'];
   const launch = await lab.exec('n1', [...asGroup, 'krgrun', '--allow-untrusted', '--node', 'n2', 'true'], {
