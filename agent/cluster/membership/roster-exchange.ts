@@ -51,7 +51,7 @@ export class RosterExchange {
   handleRoster(received: Roster__Output): RosterMessage {
     const { roster } = this.agent;
     if (roster === undefined) return EMPTY_ROSTER;
-    roster.merge(received);
+    roster.merge(received, 'later');
     const digest = roster.digest();
     return digest.equals(received.digest) ? { ...EMPTY_ROSTER, digest } : roster.toMessage();
   }
@@ -102,7 +102,7 @@ export class RosterExchange {
     const { peers, roster } = this.agent;
     if (roster === undefined) return false;
     const reply = await peers.sendRosterTo(endpoint, roster.toMessage(), ROSTER_TIMEOUT_MS, 'members');
-    if (reply.ok) budgetOf({ unknownAt: endpoint }).measure(() => roster.merge(reply.value));
+    if (reply.ok) budgetOf({ unknownAt: endpoint }).measure(() => roster.merge(reply.value, 'later'));
     return reply.ok;
   }
 
@@ -124,7 +124,7 @@ export class RosterExchange {
     const received = await this.send(id, { ...EMPTY_ROSTER, digest: roster.digest() });
     if (received === undefined) return false;
     // Verifying the signatures costs far more than decoding the reply.
-    budgetOf(member).measure(() => roster.merge(received));
+    budgetOf(member).measure(() => roster.merge(received, 'later'));
     return roster.digest().equals(received.digest) || (await this.send(id, roster.toMessage())) !== undefined;
   }
 

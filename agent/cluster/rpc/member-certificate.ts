@@ -95,6 +95,16 @@ export function keyIdOf({ subject, publicKey }: X509Certificate): string {
   return `${commonNameIn(subject)} ${createHash('sha256').update(spki).digest('hex')}`;
 }
 
+/**
+ * Returns the part of a certificate that the CA signs (TBSCertificate of RFC 5280), without parsing the certificate.
+ * Unlike the PEM text, that part identifies a certificate; see `keyIdOf`. The result for other input is arbitrary.
+ */
+export function signedPartOf(certPem: string): string {
+  const der = Buffer.from(certPem.slice(0, MAX_PEM_LENGTH).split('-----', 3)[2] ?? '', 'base64');
+  // The certificate and its signed part are each a SEQUENCE: a tag, and a length in three bytes.
+  return der.length < 8 ? '' : der.toString('latin1', 4, 8 + der.readUInt16BE(6));
+}
+
 function tryParseCertificate(pem: string): X509Certificate | undefined {
   try {
     return pem.length <= MAX_PEM_LENGTH && hasP256Key(pem, 'CERTIFICATE')

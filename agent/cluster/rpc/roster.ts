@@ -6,7 +6,7 @@ import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { MAX_NODE } from '../../../proto/pid';
 import type { Roster__Output } from '../../../proto';
-import { parseMemberCertificate, type Member } from './member-certificate';
+import { parseMemberCertificate, signedPartOf, type Member } from './member-certificate';
 import { isTrustedKind, tenureOf, type NamedMember } from './member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
 import {
@@ -45,6 +45,12 @@ const MAX_WASTED_VERIFICATIONS = 16;
 /** What became of a received entry. `wasted`: the entry was verified, and is invalid or outdated. */
 type Outcome = 'stored' | 'skipped' | 'wasted';
 
+/**
+ * When a merge writes the entries of untrusted nodes and rootless agents. Those members can produce new entries at
+ * will, so a peer's roster must not make the agent wait for the disk. All other entries are written at once.
+ */
+type Writing = 'now' | 'later';
+
 // A map of signed entries by node ID, written through to disk.
 class EntryTable<Entry extends { readonly node: number; readonly signature: Buffer }> {
   private readonly entries = new Map<number, Entry>();
@@ -67,13 +73,17 @@ class EntryTable<Entry extends { readonly node: number; readonly signature: Buff
     return this.entries.get(node);
   }
 
-  set(entry: Entry): void {
-    this.store.write(entry.node, { ...entry, signature: entry.signature.toString('base64') });
+  set(entry: Entry, writing: Writing = 'now'): void {
+    const record = { ...entry, signature: entry.signature.toString('base64') };
+    if (writing === 'now') this.store.write(entry.node, record);
+    else this.store.writeLater(entry.node, record);
     this.entries.set(entry.node, entry);
   }
 
-  delete(node: number): void {
-    if (this.entries.delete(node)) this.store.remove(node);
+  delete(node: number, writing: Writing = 'now'): void {
+    if (!this.entries.delete(node)) return;
+    if (writing === 'now') this.store.remove(node);
+    else this.store.writeLater(node, undefined);
   }
 }
 
@@ -193,10 +203,10 @@ export class Roster extends EventEmitter<RosterEvents> {
    * Verifies and stores entries, for example those of a peer's roster. Returns whether the roster changed.
    * Ignores the remaining entries after a few invalid or outdated ones.
    */
-  merge(entries: RosterEntries): boolean {
+  merge(entries: RosterEntries, writing: Writing = 'now'): boolean {
     const before = [...this.members.values()].filter((member) => !this.isRevoked(member));
     let [isChanged, wastedCount] = [false, 0];
-    for (const outcome of this.applyEach(entries)) {
+    for (const outcome of this.applyEach(entries, writing)) {
       isChanged ||= outcome === 'stored';
       if (outcome === 'wasted' && ++wastedCount === MAX_WASTED_VERIFICATIONS) break;
     }
@@ -244,29 +254,28 @@ export class Roster extends EventEmitter<RosterEvents> {
     return this.authorities.all.sort(compareAuthorities).at(-1);
   }
 
-  private *applyEach({
-    certificates = [],
-    removals = [],
-    addresses = [],
-    authority,
-  }: RosterEntries): Generator<Outcome> {
+  private *applyEach(entries: RosterEntries, writing: Writing): Generator<Outcome> {
+    const { certificates = [], removals = [], addresses = [], authority } = entries;
     if (authority) yield this.applyAuthority(authority);
     for (const removal of removals.slice(0, MAX_NODE)) yield this.applyRemoval(removal);
-    for (const certPem of certificates.slice(0, MAX_NODE)) yield this.applyCertificate(certPem);
+    const stored = new Set(this.members.values().map(({ certPem }) => signedPartOf(certPem)));
+    for (const certPem of certificates.slice(0, MAX_NODE))
+      yield stored.has(signedPartOf(certPem)) ? 'skipped' : this.applyCertificate(certPem, writing);
     // After the certificates, which verify the announcements.
-    for (const announcement of addresses.slice(0, MAX_NODE)) yield this.applyAddress(announcement);
+    for (const announcement of addresses.slice(0, MAX_NODE)) yield this.applyAddress(announcement, writing);
   }
 
-  private applyCertificate(certPem: string): Outcome {
-    if ([...this.members.values()].some((existing) => existing.certPem === certPem)) return 'skipped';
+  private applyCertificate(certPem: string, writing: Writing): Outcome {
     const member = parseMemberCertificate(certPem, this.ca);
     if (member === undefined) return 'wasted';
     const known = this.members.get(member.id);
     if (known && (tenureOf(member) - tenureOf(known) || member.validFromMs - known.validFromMs) <= 0)
       return 'wasted';
-    this.memberStore.write(member.id, { certPem });
+    const when = isTrustedKind(member) ? 'now' : writing;
+    if (when === 'now') this.memberStore.write(member.id, { certPem });
+    else this.memberStore.writeLater(member.id, { certPem });
     this.members.set(member.id, member);
-    this.addresses.delete(member.id); // signed with the previous certificate's key
+    this.addresses.delete(member.id, when); // signed with the previous certificate's key
     return 'stored';
   }
 
@@ -279,7 +288,7 @@ export class Roster extends EventEmitter<RosterEvents> {
 
   // A replayed announcement loses against the stored one. Comparing the addresses makes rosters converge even
   // if a node signs two addresses with one sequence number.
-  private applyAddress(announcement: SignedAddress): Outcome {
+  private applyAddress(announcement: SignedAddress, writing: Writing): Outcome {
     const { sequence = 0, address = '' } = this.addresses.get(announcement.node) ?? {};
     const isNewer =
       announcement.sequence > sequence ||
@@ -287,12 +296,13 @@ export class Roster extends EventEmitter<RosterEvents> {
     const isTooSoon = performance.now() < (this.nextAnnouncementMs.get(announcement.node) ?? 0);
     if (!isNewer || isTooSoon) return 'skipped';
     if (!this.isAnnouncedByNode(announcement)) return 'wasted';
-    if (!isTrustedKind(this.members.get(announcement.node) ?? {}))
+    const isTrusted = isTrustedKind(this.members.get(announcement.node) ?? {});
+    if (!isTrusted)
       this.nextAnnouncementMs.set(
         announcement.node,
         performance.now() + MIN_RESTRICTED_ANNOUNCEMENT_INTERVAL_MS,
       );
-    this.addresses.set(announcement);
+    this.addresses.set(announcement, isTrusted ? 'now' : writing);
     return 'stored';
   }
 

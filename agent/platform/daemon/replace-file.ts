@@ -2,6 +2,7 @@
 // never leaves a partial file.
 import { dirname } from 'node:path';
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { countAsWork } from './work-clock';
 
 interface ReplaceOptions {
   /**
@@ -29,7 +30,7 @@ export function replaceFile(
       // Unlike writeSync, this call continues after a short write, so a full disk causes an error instead of
       // a truncated file.
       writeFileSync(descriptor, text);
-      if (sync) fsyncSync(descriptor);
+      if (sync) countAsWork(() => fsyncSync(descriptor));
     } finally {
       closeSync(descriptor);
     }
@@ -55,7 +56,7 @@ export function tryReadFile(file: string): string | undefined {
 export function syncDirectory(directory: string): void {
   const descriptor = openSync(directory, 'r');
   try {
-    fsyncSync(descriptor);
+    countAsWork(() => fsyncSync(descriptor));
   } finally {
     closeSync(descriptor);
   }

@@ -2,7 +2,8 @@
 // addresses by gossip. The addresses are stored on disk, so the agent can also wake machines that were
 // already off when the agent started.
 import { networkInterfaces } from 'node:os';
-import { tryReadFile, replaceFile } from '../../platform/daemon/replace-file';
+import { replaceFileLater } from '../../platform/daemon/background-writes';
+import { tryReadFile } from '../../platform/daemon/replace-file';
 
 const MAC_BYTES = 6;
 
@@ -33,7 +34,7 @@ export class MacAddressStore {
     return this.macByNode.get(String(node)) ?? '';
   }
 
-  /** Merges the reported addresses, and rewrites the file if an address has changed. */
+  /** Merges the reported addresses, and rewrites the file in the background if an address has changed. */
   persist(reported: ReadonlyMap<number, string>): void {
     const changed = [...reported].filter(([node, mac]) => mac !== '' && mac !== this.get(node));
     if (changed.length === 0) return;
@@ -47,7 +48,7 @@ export class MacAddressStore {
   }
 
   private write(): void {
-    replaceFile(this.file, JSON.stringify(Object.fromEntries(this.macByNode)), { sync: true });
+    replaceFileLater(this.file, JSON.stringify(Object.fromEntries(this.macByNode)));
   }
 }
 

@@ -12,6 +12,7 @@ import {
 } from '../../../../../agent/cluster/rpc/certificates';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
 import { signAddress, signAuthority, signRemoval } from '../../../../../agent/cluster/rpc/roster-entries';
+import { backgroundWritesDone } from '../../../../../agent/platform/daemon/background-writes';
 
 const directory = mkdtempSync(join(tmpdir(), 'krg-roster-entries-'));
 let ca: KeyedCertificate;
@@ -128,4 +129,29 @@ test('treats a certificate with a re-encoded signature like the original', async
   expect(deceived.nodes).toMatchObject([{ certPem: twin.certPem }]);
   for (const roster of [genuine, deceived]) expect(roster.merge(announce(node, 5, '10.0.0.5'))).toBe(true);
   expect(deceived.digest()).toEqual(genuine.digest());
+});
+
+test('still merges the entries that follow many certificates with re-encoded signatures', async () => {
+  const nodes = await Promise.all(Array.from({ length: 20 }, (_, index) => issue(index + 2)));
+  const genuine = rosterWith(...nodes);
+  const deceived = rosterWith(...nodes.map((node) => ({ ...node, certPem: twinOf(node.certPem) })));
+  genuine.merge(announce(nodes[0]!, 5, '10.0.0.5'));
+  deceived.merge(genuine.toMessage());
+  expect(deceived.digest()).toEqual(genuine.digest());
+});
+
+test.each([
+  ['an untrusted node in the background', { isUntrusted: true }, []],
+  ['a trusted node at once', {}, ['10.0.0.5']],
+])("writes a peer's entries about %s", async (_, kind, addressesAtOnce) => {
+  const node = await issue(2, { kind });
+  const path = mkdtempSync(join(directory, 'r'));
+  const storedAddresses = (): string[] => new Roster(path, ca.certPem).nodes.map(({ address }) => address);
+  new Roster(path, ca.certPem).merge(
+    { certificates: [node.certPem], ...announce(node, 5, '10.0.0.5') },
+    'later',
+  );
+  expect(storedAddresses()).toEqual(addressesAtOnce);
+  await backgroundWritesDone();
+  expect(storedAddresses()).toEqual(['10.0.0.5']);
 });

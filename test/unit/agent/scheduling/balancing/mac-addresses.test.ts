@@ -2,6 +2,7 @@
 // machines that are powered off.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { backgroundWritesDone } from '../../../../../agent/platform/daemon/background-writes';
 import { formatMac, MacAddressStore } from '../../../../../agent/scheduling/balancing/mac-addresses';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
@@ -9,9 +10,10 @@ const MAC = '52:54:00:12:34:56';
 const directory = scratchDirectory();
 afterAll(() => directory.remove());
 
-test('keeps addresses across restarts and when no longer reported, and tolerates a corrupt file', () => {
+test('keeps addresses across restarts and when no longer reported, and tolerates a corrupt file', async () => {
   const file = join(directory.path, 'network-cards.json');
   new MacAddressStore(file).persist(new Map([[2, MAC]]));
+  await backgroundWritesDone();
   const restarted = new MacAddressStore(file);
   restarted.persist(
     new Map([
@@ -19,6 +21,7 @@ test('keeps addresses across restarts and when no longer reported, and tolerates
       [3, '02:00:00:00:00:03'],
     ]),
   );
+  await backgroundWritesDone();
   expect([1, 2, 3].map((node) => new MacAddressStore(file).get(node))).toEqual([
     '',
     MAC,
