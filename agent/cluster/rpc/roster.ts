@@ -286,13 +286,8 @@ export class Roster extends EventEmitter<RosterEvents> {
     return 'stored';
   }
 
-  // A replayed announcement loses against the stored one. Comparing the addresses makes rosters converge even
-  // if a node signs two addresses with one sequence number.
   private applyAddress(announcement: SignedAddress, writing: Writing): Outcome {
-    const { sequence = 0, address = '' } = this.addresses.get(announcement.node) ?? {};
-    const isNewer =
-      announcement.sequence > sequence ||
-      (announcement.sequence === sequence && announcement.address > address);
+    const isNewer = isNewerAddress(announcement, this.addresses.get(announcement.node));
     const isTooSoon = performance.now() < (this.nextAnnouncementMs.get(announcement.node) ?? 0);
     if (!isNewer || isTooSoon) return 'skipped';
     if (!this.isAnnouncedByNode(announcement)) return 'wasted';
@@ -319,6 +314,15 @@ export class Roster extends EventEmitter<RosterEvents> {
     if (previous.node !== record.node) this.authorities.delete(previous.node);
     return 'stored';
   }
+}
+
+// A replayed announcement loses against the stored one. Comparing the addresses makes rosters converge even
+// if a node signs two addresses with one sequence number.
+function isNewerAddress(announcement: SignedAddress, stored: SignedAddress | undefined): boolean {
+  const { sequence = 0, address = '' } = stored ?? {};
+  return (
+    announcement.sequence > sequence || (announcement.sequence === sequence && announcement.address > address)
+  );
 }
 
 // The later term wins. The node ID breaks a tie, so that all nodes agree on one CA.
