@@ -12,7 +12,7 @@ import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
 import { FileServers } from '../../agent/migration/sandbox/file-servers';
 import { ROLLBACK_TIMEOUT_MS } from '../../agent/migration/sandbox/undo-logs';
-import { attempt, readStat, readStatus } from '../../agent/platform/linux/proc/proc';
+import { attempt, readStat, readStatus, TICK_MS } from '../../agent/platform/linux/proc/proc';
 import { identifyProcesses } from '../../agent/platform/linux/proc/process-ref';
 import { decodeControl, encodeControl } from '../../agent/platform/wire/control';
 import { FRAME } from '../../agent/platform/wire/frames';
@@ -667,6 +667,25 @@ test("obeys the kernel's limit on fanotify marks, each of which keeps an inode i
     );
   expect(new Set(groupFlags.map((flags) => parseInt(flags, 16) & FAN_UNLIMITED_MARKS))).toEqual(new Set([0]));
 });
+
+test('pauses after marking a directory with many cached entries, which occupies a CPU without preemption', async () => {
+  const [ABSENT_NAMES, ROUNDS, TOLERANCE_MS] = [300_000, 10, 30];
+  createOwned('anna/job/large', 0o755);
+  for (let count = 0; count < ABSENT_NAMES; count++) fs.existsSync(pathOf(`anna/job/large/${count}`));
+  const ticksOf = (pid: string): number => {
+    const fields = fs.readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
+    return Number(fields[11]) + Number(fields[12]); // utime and stime
+  };
+  const pids = server.home.pids();
+  const serverCpuMs = (): number => TICK_MS * pids.reduce((sum, pid) => sum + ticksOf(pid), 0);
+  const [startMs, startCpuMs] = [performance.now(), serverCpuMs()];
+  for (let round = 0; round < ROUNDS; round++) {
+    fuse.send(FUSE.forget, await nodeIdOf('anna/job/large'), encodeUint64s(1000n));
+    await nodeIdOf('anna/job');
+  }
+  // Other load can only lengthen the elapsed time.
+  expect(performance.now() - startMs).toBeGreaterThan(4 * (serverCpuMs() - startCpuMs - TOLERANCE_MS));
+}, 120_000);
 
 test('creates no setuid or setgid program', async () => {
   expect(await create('anna/job', 'created', 0o6755)).toBe(0);

@@ -9,14 +9,16 @@
 #include <sys/epoll.h>
 #include <sys/fanotify.h>
 #include <sys/prctl.h>
+#include <time.h>
 #include <unistd.h>
 
 static int groups[MAX_FANOTIFY_GROUPS], indicator;
 static size_t group_count;
+static bool is_limited;
 
-static void create_groups(size_t wanted, bool limits_marks) {
+static void create_groups(size_t wanted) {
     const unsigned flags = FAN_CLASS_NOTIF | FAN_CLOEXEC | FAN_NONBLOCK | FAN_REPORT_DFID_NAME |
-                           FAN_REPORT_FID | (limits_marks ? 0 : FAN_UNLIMITED_MARKS);
+                           FAN_REPORT_FID | (is_limited ? 0 : FAN_UNLIMITED_MARKS);
     for (group_count = 0; group_count < wanted; group_count++) {
         int group = groups[group_count] = fanotify_init(flags, O_RDONLY | O_CLOEXEC);
         if (epoll_ctl(indicator, EPOLL_CTL_ADD, group, &(struct epoll_event){.events = EPOLLIN}) != 0) return;
@@ -30,11 +32,12 @@ static void create_groups(size_t wanted, bool limits_marks) {
  */
 bool init_fanotify_groups(bool limits_marks) {
     static const uid_t FIRST_UNUSED_UID = 0xff000000;
+    is_limited = limits_marks;
     indicator = epoll_create1(EPOLL_CLOEXEC);
     int secure_bits = prctl(PR_GET_SECUREBITS);
     bool keeps_capabilities = prctl(PR_SET_SECUREBITS, secure_bits | SECBIT_NO_SETUID_FIXUP) == 0;
     bool is_switched = keeps_capabilities && seteuid(FIRST_UNUSED_UID + (uid_t)getpid()) == 0;
-    create_groups(is_switched ? MAX_FANOTIFY_GROUPS : 1, limits_marks);
+    create_groups(is_switched ? MAX_FANOTIFY_GROUPS : 1);
     return (!is_switched || seteuid(0) == 0) &&
            (!keeps_capabilities || prctl(PR_SET_SECUREBITS, secure_bits) == 0) && group_count > 0;
 }
@@ -48,12 +51,33 @@ size_t list_fanotify_groups(int *into, size_t count) {
     return count;
 }
 
-bool add_fanotify_mark(int fd, uint64_t events) {
+static bool add_to_any_group(int fd, uint64_t events) {
     for (size_t i = 0; i < group_count; i++) {
         if (fanotify_mark(groups[i], FAN_MARK_ADD, events, AT_FDCWD, proc_path(fd)) == 0) return true;
         if (errno != EXDEV) break;
     }
     return false;
+}
+
+static uint64_t thread_cpu_us(void) {
+    struct timespec used;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (uint64_t)used.tv_sec * 1000000 + (uint64_t)used.tv_nsec / 1000;
+}
+
+/*
+ * For a directory's mark, the kernel visits all cached entries without preemption, and each lookup of an
+ * absent name adds such an entry. A pause after a slow mark keeps a client from occupying a CPU in that way.
+ */
+bool add_fanotify_mark(int fd, uint64_t events) {
+    enum { SLOW_MARK_US = 2000, PAUSE_FACTOR = 19 };
+    if (!is_limited) return add_to_any_group(fd, events);
+    const uint64_t start_us = thread_cpu_us();
+    const bool is_added = add_to_any_group(fd, events);
+    const uint64_t cost_us = thread_cpu_us() - start_us, pause_us = PAUSE_FACTOR * cost_us;
+    struct timespec pause = {(time_t)(pause_us / 1000000), (long)(pause_us % 1000000 * 1000)};
+    while (cost_us > SLOW_MARK_US && nanosleep(&pause, &pause) != 0 && errno == EINTR) continue;
+    return is_added;
 }
 
 void remove_fanotify_mark(int fd, uint64_t events) {
