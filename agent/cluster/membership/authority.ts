@@ -4,6 +4,7 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { JoinReply, RenewRequest__Output } from '../../../proto';
 import { ok, refusal, refuse, type Refusal, type Refused, type Result } from '../../../proto/errors';
 import { maxNodes } from '../../../proto/pid';
@@ -91,8 +92,9 @@ export class Authority {
     return this.serialize(() => this.renewNow(node, request, now));
   }
 
+  // An operation that fails early never yields, so a long queue would otherwise run in one turn of the event loop.
   private serialize<Value>(operation: () => Promise<Value>): Promise<Value> {
-    const result = this.queue.then(operation);
+    const result = this.queue.then(() => nextTurn()).then(operation);
     this.queue = result.catch(() => undefined);
     return result;
   }

@@ -260,3 +260,14 @@ test('refuses machines while all IDs are in use, and then reuses the ID that was
   expect(roster.isCurrent({ id: 40, tenure: now.getTime() })).toBe(false);
   expect(startAuthority().roster.latestRemovals.map(({ node }) => node)).toEqual([7, 40]);
 }, 120_000); // Slow, because each admission is fsynced.
+
+test('lets other work run between queued requests that fail without waiting', async () => {
+  const { authority } = startAuthority();
+  const events: string[] = [];
+  const request = { csr: 'malformed', signature: Buffer.alloc(0) };
+  const renewals = [1, 2, 3].map(() => authority.renew(1, request, now).then(() => events.push('renewal')));
+  await Promise.race(renewals);
+  setImmediate(() => events.push('other work'));
+  await Promise.all(renewals);
+  expect(events.slice(0, -1)).toContain('other work');
+});
