@@ -72,6 +72,14 @@ async function startServer(treeId = scratch.path.slice(-6), awaitsCommit = false
   fuse = await RawFuse.connect(server.port, server.token);
 }
 
+// The server drops the first connection of a new session, and starts a new worker.
+async function startSession(session: bigint): Promise<void> {
+  fuse.socket.destroy();
+  const connect = (): Promise<RawFuse | undefined> =>
+    RawFuse.connect(server.port, server.token, session).catch(() => undefined);
+  fuse = (await eventually(connect, (connected) => connected !== undefined))!;
+}
+
 async function stopServer(): Promise<void> {
   fuse.socket.destroy();
   await server.home.end();
@@ -668,24 +676,33 @@ test("obeys the kernel's limit on fanotify marks, each of which keeps an inode i
   expect(new Set(groupFlags.map((flags) => parseInt(flags, 16) & FAN_UNLIMITED_MARKS))).toEqual(new Set([0]));
 });
 
-test('pauses after marking a directory with many cached entries, which occupies a CPU without preemption', async () => {
-  const [ABSENT_NAMES, ROUNDS, TOLERANCE_MS] = [300_000, 10, 30];
-  createOwned('anna/job/large', 0o755);
-  for (let count = 0; count < ABSENT_NAMES; count++) fs.existsSync(pathOf(`anna/job/large/${count}`));
-  const ticksOf = (pid: string): number => {
-    const fields = fs.readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
-    return Number(fields[11]) + Number(fields[12]); // utime and stime
-  };
-  const pids = server.home.pids();
-  const serverCpuMs = (): number => TICK_MS * pids.reduce((sum, pid) => sum + ticksOf(pid), 0);
-  const [startMs, startCpuMs] = [performance.now(), serverCpuMs()];
-  for (let round = 0; round < ROUNDS; round++) {
-    fuse.send(FUSE.forget, await nodeIdOf('anna/job/large'), encodeUint64s(1000n));
-    await nodeIdOf('anna/job');
-  }
-  // Other load can only lengthen the elapsed time.
-  expect(performance.now() - startMs).toBeGreaterThan(4 * (serverCpuMs() - startCpuMs - TOLERANCE_MS));
-}, 120_000);
+test.each([
+  ['within a session', false],
+  ['across sessions', true],
+])(
+  'pauses %s after marking a directory with many cached entries, which occupies a CPU without preemption',
+  async (_, changesSession) => {
+    const [ABSENT_NAMES, ROUNDS, TOLERANCE_MS] = [300_000, 10, 30];
+    createOwned('anna/job/large', 0o755);
+    for (let count = 0; count < ABSENT_NAMES; count++) fs.existsSync(pathOf(`anna/job/large/${count}`));
+    const ticksOf = (pid: string): number => {
+      const stat = attempt(() => fs.readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? '';
+      const times = stat.split(') ')[1]?.split(' ').slice(11, 15) ?? []; // utime, stime, cutime and cstime
+      return times.reduce((sum, ticks) => sum + Number(ticks), 0);
+    };
+    const serverCpuMs = (): number =>
+      TICK_MS * server.home.pids().reduce((sum, pid) => sum + ticksOf(pid), 0);
+    const [startMs, startCpuMs] = [performance.now(), serverCpuMs()];
+    for (let round = 0; round < ROUNDS; round++) {
+      fuse.send(FUSE.forget, await nodeIdOf('anna/job/large'), encodeUint64s(1000n));
+      await nodeIdOf('anna/job');
+      if (changesSession) await startSession(BigInt(100 + round));
+    }
+    // Other load can only lengthen the elapsed time.
+    expect(performance.now() - startMs).toBeGreaterThan(4 * (serverCpuMs() - startCpuMs - TOLERANCE_MS));
+  },
+  120_000,
+);
 
 test('creates no setuid or setgid program', async () => {
   expect(await create('anna/job', 'created', 0o6755)).toBe(0);

@@ -18,6 +18,9 @@ enum { MAX_FANOTIFY_GROUPS = 16 };
  */
 bool init_fanotify_groups(bool limits_marks);
 
+/* Accounts for a mark during which the previous worker has ended. Call at the start of each worker. */
+void recover_fanotify_marks(void);
+
 /* Returns a descriptor that poll(2) reports as readable while any group has events. */
 int fanotify_indicator(void);
 

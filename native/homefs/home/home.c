@@ -211,6 +211,7 @@ void run_home(void) {
     init_home();
     pid_t supervisor = getpid();
     bool is_restart = supervise_worker();
+    recover_fanotify_marks();
     recover_nodes();
     recover_name_log();
     recover_content_log();
