@@ -151,16 +151,23 @@ export async function createWriteCheck(
 /**
  * Recreates missing files from their backups in `directory`. Ignores errors, because CRIU reports any file
  * that is still missing during the restore.
+ *
+ * @param isTainted whether an untrusted node has chosen the files, which then may not fill a file system
  */
 export async function recreateOpenFiles(
   { files }: Pick<AgentContext, 'files'>,
   directory: string,
   user: FileUser | 'root',
+  isTainted = false,
 ): Promise<void> {
   const wanted = listWritableFiles(directory);
   try {
     for (const { first, batch } of splitIntoBatches(wanted))
-      await files.run('recreate', { batch: { user: idsOf(user), directory, first }, files: batch });
+      await files.run('recreate', {
+        batch: { user: idsOf(user), directory, first },
+        files: batch,
+        isTainted,
+      });
   } catch {
     // After a timeout, the other batches would each wait for the same file system.
   }

@@ -119,7 +119,7 @@ export class CheckpointSource implements MigrationSource {
     const truncates = tree?.record.fileServer === undefined && tree?.keepsFiles !== true;
     for (const warning of truncates ? await truncateAppendedFiles(this.agent, directory) : [])
       this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
-    await recreateOpenFiles(this.agent, directory, userOf(description));
+    await recreateOpenFiles(this.agent, directory, userOf(description), tree?.record.taint !== undefined);
     await assertPathOwners(this.agent, directory, userOf(description));
     const images = await makeDecompressedCopy(this.agent.nativeDirectory, directory, isBackupName);
     try {

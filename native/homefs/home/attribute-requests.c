@@ -163,7 +163,7 @@ int do_setxattr(struct request *request) {
     if (fd < 0) return fd;
     int result = -EOPNOTSUPP;
     if (!is_attribute_change_denied(request)) {
-        bool is_set = has_room_for_attribute(fd, in->size) &&
+        bool is_set = has_space_for_attribute(fd, in->size) &&
                       setxattr(proc_path(fd), request->name, value, in->size, (int)in->flags) == 0;
         result = is_set ? 0 : -errno;
     }

@@ -214,7 +214,7 @@ static bool store_block(const struct change *file_change, int reader, uint64_t o
     static char block[BLOCK_BYTES];
     struct change *at = allocate_change(), change = *file_change;
     ssize_t length = pread(reader, block, BLOCK_BYTES, (off_t)offset);
-    if (length < 0 || !has_room_for_write(store_fd, (uint64_t)store_offset(at), (uint64_t)length) ||
+    if (length < 0 || !has_space_for_write(store_fd, (uint64_t)store_offset(at), (uint64_t)length) ||
         pwrite(store_fd, block, (size_t)length, store_offset(at)) != length)
         return false;
     change.offset = offset;

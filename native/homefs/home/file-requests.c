@@ -232,7 +232,7 @@ int do_write(struct request *request) {
     int file = pin_handle(in->fh);
     if (file < 0) return file;
     bool mapped = (in->write_flags & FUSE_WRITE_CACHE) != 0, appends = !mapped && (in->flags & O_APPEND) != 0;
-    if (!(appends ? has_room(file, in->size) : has_room_for_write(file, in->offset, in->size))) {
+    if (!(appends ? has_space(file, in->size) : has_space_for_write(file, in->offset, in->size))) {
         if (mapped) note_failed_writeback(request->in.nodeid, file);
         unpin_handle(in->fh);
         return -ENOSPC;
@@ -324,7 +324,7 @@ int do_lseek(struct request *request) {
 
 /*
  * Returns how much one FUSE_COPY_FILE_RANGE may copy. Programs such as cp(1) request a huge size, of which a
- * restricted server must find room only for the rest of the source file.
+ * restricted server needs space only for the rest of the source file.
  */
 static size_t bytes_to_copy(int source, const struct fuse_copy_file_range_in *in) {
     struct stat file;
@@ -343,7 +343,7 @@ int do_copy(struct request *request) {
     int target = pin_handle(in->fh_out);
     size_t size = bytes_to_copy(source, in);
     if (target >= 0) log_overwrite(request->in.pid, target, in->off_out, in->off_out + size);
-    bool fits = target >= 0 && has_room(target, size);
+    bool fits = target >= 0 && has_space(target, size);
     ssize_t length = fits ? copy_file_range(source, &from, target, &to, size, 0) : -1;
     int result = target < 0 ? target : length < 0 ? -errno : (int)sizeof *out;
     if (target >= 0) {

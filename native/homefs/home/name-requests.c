@@ -99,7 +99,7 @@ static int create_name(struct request *request, name_creator *create, uint32_t t
     int directory = pin_node(request->in.nodeid);
     if (directory < 0) return directory;
     int result =
-        has_room(directory, 0) ? idempotent_result(request, create(request, directory), EEXIST) : -ENOSPC;
+        has_space(directory, 0) ? idempotent_result(request, create(request, directory), EEXIST) : -ENOSPC;
     if (result == 0) log_creation(request->in.pid, (uint32_t)request->in.nodeid, directory, request->name);
     if (result == 0) result = reply_with_new_entry(request, directory, type);
     unpin_node(request->in.nodeid);
@@ -207,7 +207,7 @@ static void update_node_name(int directory, uint32_t id, const char *name) {
 }
 
 static int rename_between(struct request *request, int from, int to, uint32_t new_parent, uint32_t flags) {
-    if ((flags & RENAME_WHITEOUT) != 0 && !has_room(from, 0)) return -ENOSPC; /* a whiteout is a new inode */
+    if ((flags & RENAME_WHITEOUT) != 0 && !has_space(from, 0)) return -ENOSPC; /* a whiteout is a new inode */
     bool exchanged = (flags & RENAME_EXCHANGE) != 0;
     uint32_t replaced = exchanged ? 0 : pin_by_name(to, request->second_name);
     int result = exchanged ? exchange_once(request, from, to)
@@ -247,7 +247,7 @@ int do_create(struct request *request) {
     bool temporary = request->in.opcode == FUSE_TMPFILE;
     int directory = pin_node(request->in.nodeid);
     if (directory < 0) return directory;
-    if (!has_room(directory, 0)) {
+    if (!has_space(directory, 0)) {
         unpin_node(request->in.nodeid);
         return -ENOSPC;
     }

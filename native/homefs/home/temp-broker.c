@@ -207,7 +207,7 @@ static int create_entry(const struct temp_directory *directory, const char *name
     if (!is_directory && !S_ISREG(mode) && !S_ISFIFO(mode) && !S_ISSOCK(mode)) return EPERM;
     /* mkdtemp(3) and mkstemp(3), which asks for a private mode, try another random name after EEXIST. */
     if (is_reserved(name, is_directory)) return is_directory || (mode & 077) == 0 ? EEXIST : EACCES;
-    if (!has_room(directory->real, 0)) return ENOSPC;
+    if (!has_space(directory->real, 0)) return ENOSPC;
     const int entry = create_and_open(directory->real, name, mode);
     if (entry < 0) return errno == EEXIST ? EACCES : errno;
     const int error = add_mark(entry) ?: refresh(directory, name);
@@ -248,7 +248,7 @@ static int add_name_to(int entry, const struct temp_directory *directory,
     if ((state == ENOENT || is_directory) && is_reserved(new_name, is_directory)) return EACCES;
     /* A directory with a ghost's name may have a mode that the server grants nowhere else. */
     if (is_directory && is_ghost_name(request->name)) return EACCES;
-    if (request->operation == TEMP_LINK && !has_room(entry, 0)) return ENOSPC; /* tmpfs counts an inode */
+    if (request->operation == TEMP_LINK && !has_space(entry, 0)) return ENOSPC; /* tmpfs counts an inode */
     const int error = add_mark(entry); /* an exported file has no mark yet */
     if (error != 0) return error;
     if (request->operation == TEMP_LINK)
