@@ -58,6 +58,7 @@ import {
   type EndpointContext,
 } from './endpoint';
 import { addExports } from './export-command';
+import { prepareServerCgroup } from './server-caches';
 import {
   assertOpenFilesRevealed,
   createExportCheck,
@@ -238,6 +239,7 @@ export class FileServers {
     this.lastNumber = Math.max(this.lastNumber, await this.undoLogs.adopt());
     for (const record of this.recordStore.readAll()) {
       this.lastNumber = Math.max(this.lastNumber, record.number);
+      if (record.confinedTree !== undefined) prepareServerCgroup();
       const link = await findEndpoint(this.home, 'homefs-home', idOf(record));
       if (link !== undefined) this.reportCommit({ ...record, link });
       const network = record.hasNetwork
@@ -615,6 +617,7 @@ export class FileServers {
         barrier: this.home.nativeSockets.address('homefs-barrier', id),
         hiddenPaths: hidden,
         exportsOnly: isLimited,
+        cgroup: isLimited ? prepareServerCgroup() : undefined,
         undoDirectory: jobPid === undefined ? undefined : await this.undoLogs.reserve(record.number),
         treeId,
         awaitsCommit,

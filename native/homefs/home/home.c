@@ -36,6 +36,7 @@
 #include "homefs/protocol.h"
 #include "homefs/syscalls.h"
 #include "lib/agent-link.h"
+#include "lib/cgroup-files.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/privileges.h"
@@ -128,6 +129,8 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 /* Performs the setup that needs root, and then drops privileges. Runs once, before any worker starts. */
 static void init_home(void) {
     umask(0); /* each request carries the umask of the requesting process */
+    if (config->cgroup != NULL && join_cgroup(config->cgroup) != 0)
+        report_fatal("cannot join the memory cgroup for restricted file servers");
     if (!start_mapping_helper(true, user.uid)) report_fatal("cannot start krg-mappings");
     if (user.uid == 0) create_only_for_root();
     bool has_capabilities = user.uid == 0 && !config->exports_only;
