@@ -1,5 +1,6 @@
 // Tests that a job cannot choose the size of its record. The agent keeps the records of all jobs in memory and
-// reads them at each start, so large records would crash the agent again after every restart.
+// reads them at each start, so large records would crash the agent again after every restart. Also tests that writing
+// a record does not block the agent.
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -140,4 +141,23 @@ test("lists the newest checkpoint although an older checkpoint's list of appende
   writeFileSync(join(store.directoryOf(record), 'appended-1.json'), '');
   const checkpoints = [1, 2].map((version) => ({ manifest: { version } }) as never);
   expect((await store.withAppendedList(record, checkpoints)).at(-1)).toBe(checkpoints[1]);
+});
+
+// An untrusted node can provoke checkpoints, and keep the disk busy meanwhile.
+test("waits for no disk on the main thread when it writes a job's files", async () => {
+  const fsync = jest.spyOn(jest.requireActual<typeof import('node:fs')>('node:fs'), 'fsyncSync');
+  const store = new JobStore(scratch.path);
+  await store.write(RECORD);
+  await store.writeAppended(RECORD, 1, FILES);
+  const fsyncCount = fsync.mock.calls.length;
+  fsync.mockRestore();
+  expect([fsyncCount, store.readAll()]).toEqual([0, [RECORD]]);
+});
+
+test("applies concurrent writes and the removal of a job's record in order", async () => {
+  const store = new JobStore(scratch.path);
+  await Promise.all([1, 2, 3, 4].map((costMs) => store.write({ ...RECORD, costMs })));
+  expect(store.readAll()).toEqual([{ ...RECORD, costMs: 4 }]);
+  await Promise.all([store.write(RECORD), store.remove(RECORD)]);
+  expect(readdirSync(scratch.path)).toEqual([]);
 });

@@ -255,6 +255,23 @@ test("runs one roster exchange at a time for a peer's many streams, and charges 
   expect(measure.mock.results.map(({ value }) => value as unknown)).toEqual(['merged', 'merged']);
 });
 
+test.each<[string, (exchange: RosterExchange) => unknown]>([
+  ['a request', (exchange) => exchange.handleRoster({ digest: Buffer.of(1) } as never)],
+  ["a member's reply", (exchange) => exchange.syncWithNode(19)],
+  ['a reply from an unknown address', (exchange) => exchange.syncWithEndpoint('10.0.0.9:7700')],
+])('writes the roster entries of %s in the background', async (_, receive) => {
+  const digest = Buffer.of(1);
+  const reply = (): Promise<unknown> => Promise.resolve({ ok: true, value: { digest } });
+  const peers = Object.assign(new EventEmitter(), {
+    ...{ otherMembers: [{ id: 19, isUntrusted: true }], call: reply, sendRosterTo: reply },
+    ...{ resetBackoff: () => undefined, setDialable: () => undefined },
+  });
+  const merge = jest.fn();
+  const roster = Object.assign(new EventEmitter(), { digest: () => digest, toMessage: () => ({}), merge });
+  await receive(new RosterExchange({ gossip: { streams: new EventEmitter() }, peers, roster } as never));
+  expect(merge.mock.calls).toEqual([[{ digest }, 'later']]);
+});
+
 test('removes a directory with many files in the background, and frees its name immediately', async () => {
   const directory = join(scratch.path, '1.2.in');
   mkdirSync(join(directory, '1'), { recursive: true });

@@ -2,9 +2,9 @@
 // checkpoint. A checkpoint contains the capability record (capability-cgroup.ts) from the time of its dump, so a
 // restart would otherwise undo a lock, a node set or the revocation of an opt-in to untrusted nodes.
 import { existsSync, readFileSync } from 'node:fs';
-import { open, rename } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { decodeSets, withRecordChanges } from '../../../proto/capability-cgroup';
+import { replaceFileDurably } from '../../platform/daemon/replace-file';
 
 const SETTINGS_FILE = 'settings.json';
 // More records than a node creates while one report is in transit. A larger lag means that the agent has restarted.
@@ -34,18 +34,10 @@ export function isOutdated(report: ReportedRecord, stored: ReportedRecord | unde
 
 /**
  * Durably replaces the changed settings in a job's directory. The caller must serialize the calls for one job.
- * Asynchronous, because a user chooses how often the disk is synced. Rejects on a disk error.
+ * Rejects on a disk error.
  */
-export async function writeChangedSettings(jobDirectory: string, settings: ChangedSettings): Promise<void> {
-  const path = join(jobDirectory, SETTINGS_FILE);
-  const file = await open(`${path}.new`, 'w', 0o600);
-  await file
-    .writeFile(JSON.stringify(settings))
-    .then(() => file.sync())
-    .finally(() => file.close());
-  await rename(`${path}.new`, path);
-  const directory = await open(jobDirectory, 'r');
-  await directory.sync().finally(() => directory.close());
+export function writeChangedSettings(jobDirectory: string, settings: ChangedSettings): Promise<void> {
+  return replaceFileDurably(join(jobDirectory, SETTINGS_FILE), JSON.stringify(settings));
 }
 
 /**

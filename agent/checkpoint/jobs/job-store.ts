@@ -2,7 +2,7 @@
 // reboot. Each job has a directory named after the boot ID, the job's start time and its PID, because PIDs
 // alone are reused. The directory holds job.json and the job's checkpoints, in the layout of ../store.ts.
 import { existsSync, opendirSync, readdirSync, readFileSync } from 'node:fs';
-import { open, readdir, readFile, rm } from 'node:fs/promises';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findLastIndependent } from '../incremental';
 import {
@@ -15,7 +15,13 @@ import {
 } from '../store';
 import { makeRootOwnedDirectory } from '../root-owned-directory';
 import type { HomeRecord } from '../../platform/daemon/record-store';
-import { replaceFile, syncDirectory } from '../../platform/daemon/replace-file';
+import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
+import {
+  flushDirectory,
+  replaceFile,
+  replaceFileDurably,
+  syncDirectory,
+} from '../../platform/daemon/replace-file';
 import { readBootId } from '../../platform/linux/proc/machine';
 import { attempt } from '../../platform/linux/proc/proc';
 import { hasPid } from '../../platform/linux/proc/process-ref';
@@ -79,6 +85,9 @@ export interface LossRecord {
 type LossMark = LossRecord & { readonly restarts: number | undefined };
 
 export class JobStore {
+  /** Orders the writes and the removal of each job's record, by the job's ID. */
+  private readonly recordChanges = new KeyedMutex<string>();
+
   constructor(private readonly baseDirectory: string) {}
 
   /** Returns the base directory for a job's checkpoints. */
@@ -196,14 +205,13 @@ export class JobStore {
   }
 
   /** Writes a job's record durably. Rejects on a disk error. */
-  async write(record: JobRecord): Promise<void> {
-    const directory = await makeRootOwnedDirectory(this.directoryOf(record));
-    if (!directory.ok) throw new Error(directory.error.message);
-    replaceFile(join(directory.value, RECORD_FILE), JSON.stringify(record), { sync: true });
-    for (const path of [directory.value, this.baseDirectory]) {
-      const opened = await open(path, 'r');
-      await opened.sync().finally(() => opened.close());
-    }
+  write(record: JobRecord): Promise<void> {
+    return this.recordChanges.runExclusive(record.id, async () => {
+      const directory = await makeRootOwnedDirectory(this.directoryOf(record));
+      if (!directory.ok) throw new Error(directory.error.message);
+      await replaceFileDurably(join(directory.value, RECORD_FILE), JSON.stringify(record));
+      await flushDirectory(this.baseDirectory);
+    });
   }
 
   /**
@@ -218,8 +226,7 @@ export class JobStore {
     files: readonly AppendedFile[] | null,
   ): Promise<void> {
     const directory = this.directoryOf(record);
-    replaceFile(join(directory, `appended-${version}.json`), JSON.stringify(files), { sync: true });
-    syncDirectory(directory);
+    await replaceFileDurably(join(directory, `appended-${version}.json`), JSON.stringify(files));
     const stored = new Set(this.checkpointNames(record));
     for (const name of await readdir(directory)) {
       const other = Number(APPENDED_FILE_PATTERN.exec(name)?.[1] ?? version);
@@ -319,7 +326,8 @@ export class JobStore {
   /** Deletes a job that has ended, together with its checkpoints. */
   async remove(record: Pick<JobRecord, 'id'>): Promise<void> {
     const directory = this.directoryOf(record);
-    await rm(join(directory, RECORD_FILE), { force: true }); // first, so that a partial removal leaves no job
+    // The record goes first, so that a partial removal leaves no job.
+    await this.recordChanges.runExclusive(record.id, () => rm(join(directory, RECORD_FILE), { force: true }));
     await removeTree(directory);
   }
 }

@@ -1,7 +1,8 @@
 // Writes files in the background, for data that an untrusted node can change at will. A write to a busy disk can
 // take seconds, which must not block the main thread. Only for data that the agent can learn again, because a
 // crash or a disk error loses the write.
-import { rename, rm, writeFile } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
+import { replaceFileDurably } from './replace-file';
 
 /** The latest contents of each file, in the order of the first change. An undefined text removes the file. */
 const pending = new Map<string, { readonly text: string | undefined }>();
@@ -34,8 +35,6 @@ async function writePending(): Promise<void> {
   }
 }
 
-async function writeOrRemove(file: string, text: string | undefined): Promise<void> {
-  if (text === undefined) return rm(file, { force: true });
-  await writeFile(`${file}.background`, text, { mode: 0o600, flush: true });
-  await rename(`${file}.background`, file);
+function writeOrRemove(file: string, text: string | undefined): Promise<void> {
+  return text === undefined ? rm(file, { force: true }) : replaceFileDurably(file, text);
 }

@@ -2,6 +2,7 @@
 // never leaves a partial file.
 import { dirname } from 'node:path';
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { open, rename, rm, writeFile } from 'node:fs/promises';
 import { countAsWork } from './work-clock';
 
 interface ReplaceOptions {
@@ -37,10 +38,30 @@ export function replaceFile(
     renameSync(temporaryFile, file);
   } catch (error) {
     rmSync(temporaryFile, { force: true });
-    if ((error as NodeJS.ErrnoException).code === 'ENOSPC')
-      throw new Error(`the disk with ${dirname(file)} is full`, { cause: error });
-    throw error;
+    throw explainWriteError(file, error);
   }
+}
+
+/**
+ * Atomically and durably creates or replaces a file with mode 0600, without blocking the main thread. Use for every
+ * write whose frequency a user or another node chooses, because an fsync on a busy disk can take seconds. The
+ * caller must serialize the calls for one file. Rejects on a disk error.
+ */
+export async function replaceFileDurably(file: string, text: string): Promise<void> {
+  const temporaryFile = `${file}.pending`; // `replaceFile` may write the same file meanwhile
+  try {
+    await writeFile(temporaryFile, text, { mode: 0o600, flush: true });
+    await rename(temporaryFile, file);
+  } catch (error) {
+    await rm(temporaryFile, { force: true });
+    throw explainWriteError(file, error);
+  }
+  await flushDirectory(dirname(file));
+}
+
+function explainWriteError(file: string, error: unknown): unknown {
+  if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') return error;
+  return new Error(`the disk with ${dirname(file)} is full`, { cause: error });
 }
 
 /** Returns the text of a file, or undefined if the file is missing or unreadable. */
@@ -60,4 +81,10 @@ export function syncDirectory(directory: string): void {
   } finally {
     closeSync(descriptor);
   }
+}
+
+/** Like `syncDirectory`, without blocking the main thread. */
+export async function flushDirectory(directory: string): Promise<void> {
+  const opened = await open(directory, 'r');
+  await opened.sync().finally(() => opened.close());
 }
