@@ -49,6 +49,8 @@ const SANDBOXES = [
   ['a mount namespace', `unshare --mount ${AS_USER}`, 'its own mnt namespace'],
   ['a network namespace', `unshare --net ${AS_USER}`, 'its own net namespace'],
   ['an IPC namespace', `unshare --ipc ${AS_USER}`, 'its own ipc namespace'],
+  ['a UTS namespace', `unshare --uts ${AS_USER}`, 'its own uts namespace'],
+  ['a cgroup namespace', `unshare --cgroup ${AS_USER}`, 'its own cgroup namespace'],
   ['a PID namespace', `unshare --pid --fork ${AS_USER}`, 'its own pid namespace'],
   ['a user namespace', `${AS_USER} unshare --map-current-user`, 'its own user namespace'],
   ['chroot', `chroot /run/jail ${AS_USER}`, 'a changed root directory'],
@@ -245,6 +247,21 @@ thread = threading.Thread(target=confined); thread.start(); thread.join()`;
     );
     // Kernels before 6.3 reject the setting.
     expect(stdout + stderr).toMatch(/^-1\n|^0\nkrgrun: .*PR_SET_MDWE forbids/);
+  });
+
+  test.each([
+    ['no sandbox', AS_USER, 'listed inspected'],
+    ['a network namespace', `unshare --net ${AS_USER}`, 'listed inspected'],
+    ['a user namespace', `${AS_USER} unshare --map-current-user`, 'listed'],
+    ['UID 0 without capabilities', 'setpriv --bounding-set -all --inh-caps -all', 'listed'],
+    ['a mount namespace', `unshare --mount ${AS_USER}`, ''],
+    ['chroot', `chroot /run/jail ${AS_USER}`, ''],
+  ])('has the list and inspect access that suits %s', async (_name, prefix, expected) => {
+    const queries = 'krgadm log >&2 && echo listed; checkpoint --list >&2 && echo inspected';
+    const { stdout, stderr } = await shell(`${prefix} sh -c '${queries}'`);
+    const granted = stdout.split('\n').filter(Boolean);
+    expect(granted.join(' ')).toBe(expected);
+    expect(stderr.split('[caller-confined]')).toHaveLength(3 - granted.length);
   });
 
   test('reads no process data that its confinement hides', async () => {

@@ -1,6 +1,9 @@
-// Tests that an untrusted node cannot exhaust its home's CPU or memory by repeating frames on a relay.
+// Tests that an untrusted node cannot exhaust its home's CPU or memory by repeating frames on a relay, and
+// cannot signal a guest's parent.
+import { spawn } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import { Socket } from 'node:net';
+import { constants } from 'node:os';
 import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
@@ -10,10 +13,12 @@ import { budgetOf } from '../../agent/cluster/rpc/peer-budget';
 import { RelaySocket } from '../../agent/cluster/rpc/relay-socket';
 import { BarrierQueue } from '../../agent/migration/trees/barrier-queue';
 import { Guest } from '../../agent/migration/trees/guest';
+import { ParentLinks } from '../../agent/migration/trees/parent-links';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
 import { FramedSocket } from '../../agent/platform/native/framed-socket';
 import { encodeFrame, FRAME, FrameReader, ReceivedFrame } from '../../agent/platform/wire/frames';
 import { encodeControl } from '../../agent/platform/wire/control';
+import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 
 const payload = encodeControl('ProcessStatus', { pid: process.pid, waitStatus: 0 });
 
@@ -167,4 +172,24 @@ describe("a guest's node", () => {
     expect(relay.forward).not.toHaveBeenCalled();
     expect(relay.close).toHaveBeenCalled();
   });
+});
+
+test.each([
+  ['an untainted tree', undefined, 'SIGUSR1'],
+  ['a tainted tree', { node: 'n2' }, 'SIGTERM'],
+])('delivers a signal for the parent of %s only without a taint', async (_, taint, expected) => {
+  const parent = spawn('sleep', ['60']);
+  const exited = once(parent, 'exit');
+  const table = { byOuterPid: () => ({ pid: parent.pid, outerPid: parent.pid }) };
+  const tree = {
+    user: 'root',
+    record: { pid: process.pid, ppid: parent.pid, taint },
+    recordedOuterPid: () => process.pid,
+  };
+  await new ParentLinks(table as never, NATIVE_DIRECTORY).signalParent(
+    tree as never,
+    constants.signals.SIGUSR1,
+  );
+  parent.kill(); // has no effect after an earlier fatal signal
+  expect((await exited)[1]).toBe(expected);
 });

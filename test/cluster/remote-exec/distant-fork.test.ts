@@ -106,6 +106,22 @@ test("launches a shell's commands on the idle node, with their pipes, files and 
   );
 }, 120_000);
 
+test.each(['landlock', 'seccomp'])(
+  'launches no command out of a sandbox with %s',
+  async (kind) => {
+    await trainPlacement('./busy 400 0 < /dev/null', 'busy');
+    const before = await countLaunches('busy');
+    const confine = `python3 ${join(__dirname, '../../fixtures/confine.py')} ${kind}`;
+    const commands = 'for i in 1 2; do ./busy 400 $i < /dev/null; echo $?; done';
+    expect(await shell(`${GRANT_CAPABILITIES}; ${confine} bash -c '${commands}'; true`)).toMatchObject({
+      stdout: '1\n2\n',
+      stderr: '',
+    });
+    expect(await countLaunches('busy')).toBe(before);
+  },
+  120_000,
+);
+
 test('launches a child of make 4.4 remotely, although MAKEFLAGS offers it the jobserver', async () => {
   await trainPlacement('MAKEFLAGS="-j6 --jobserver-auth=fifo:/tmp/GMfifo1" ./busy 400 0 < /dev/null', 'busy');
 }, 120_000);

@@ -84,6 +84,17 @@ test('denies node administration to a non-root user before any handler runs', as
   expect(reachedHandlers).toHaveLength(METHODS.length - Object.keys(refused).length);
 });
 
+test.each(['backup', 'restore', 'move'])(
+  'denies a non-root user the %s of the certificate authority, and changes of addresses',
+  async (action) => {
+    expect(await deniedMethodsFor(1000, { action })).toEqual({
+      ...ROOT_ONLY,
+      Authority: 'only root may manage the certificate authority',
+      Address: 'only root may change the addresses of nodes',
+    });
+  },
+);
+
 test('lets a non-root user read scheduler settings and use the default checkpoint directory', async () => {
   expect(await deniedMethodsFor(1000, {})).toEqual(ROOT_ONLY);
   expect(reachedHandlers).toHaveLength(METHODS.length - Object.keys(ROOT_ONLY).length);

@@ -8,6 +8,7 @@ import { AuthorityHost } from '../../../../../agent/cluster/membership/authority
 import type { ClusterContext } from '../../../../../agent/cluster/membership/cluster-context';
 import type { RosterExchange } from '../../../../../agent/cluster/membership/roster-exchange';
 import { createAuthority, issueNodeCertificate } from '../../../../../agent/cluster/rpc/certificates';
+import type { MemberKind } from '../../../../../agent/cluster/rpc/member-names';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
 import { signRemoval } from '../../../../../agent/cluster/rpc/roster-entries';
 import { RecordStore } from '../../../../../agent/platform/daemon/record-store';
@@ -20,7 +21,7 @@ const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
 /** Starts the CA's host on node 1 of two. `network` stands for the calls to node 2. */
-async function startHost(hasKey = true) {
+async function startHost(hasKey = true, kindOfSecond: MemberKind = {}) {
   const lib = mkdtempSync(join(scratch.path, 'lib'));
   const ca = await createAuthority('ours', new Date());
   const tls = { ca: join(lib, 'ca.pem'), authority_key: join(lib, 'key.pem') };
@@ -28,7 +29,13 @@ async function startHost(hasKey = true) {
   if (hasKey) writeFileSync(tls.authority_key, ca.keyPem);
   const roster = new Roster(lib, ca.certPem);
   for (const nodeId of [1, 2]) {
-    const node = { nodeId, nodeName: `n${nodeId}`, address: `10.0.0.${nodeId}`, port: 7700 };
+    const node = {
+      nodeId,
+      nodeName: `n${nodeId}`,
+      address: `10.0.0.${nodeId}`,
+      port: 7700,
+      kind: nodeId === 2 ? kindOfSecond : {},
+    };
     roster.addCertificate((await issueNodeCertificate(ca, node, new Date())).certPem);
   }
   const network = {
@@ -68,6 +75,12 @@ async function startHost(hasKey = true) {
   );
   return { host, run, roster, network, lib, removal, keyPem: ca.keyPem, keyFile: tls.authority_key };
 }
+
+test('sends the key to no untrusted node', async () => {
+  const { run, network, keyFile } = await startHost(true, { isUntrusted: true });
+  expect(await run('move')).toMatchObject({ refusal: { code: 'ca-needs-trusted-node' } });
+  expect([network.call.mock.calls, existsSync(keyFile)]).toEqual([[], true]);
+});
 
 test('refuses to take the key back until its own move has finished', async () => {
   const { host, run, network, keyPem, keyFile } = await startHost();

@@ -285,6 +285,13 @@ test('evicts idle unauthenticated connections so that nodes can still connect', 
   for (const socket of idleSockets) socket.destroy();
 });
 
+test('rejects TLS 1.2, even with a valid certificate', async () => {
+  const credentials = tlsOptionsOf(await certificateOf(clusterCa, 2));
+  const socket = secure({ port, ...credentials, ...SKIP_SERVER_CHECK, maxVersion: 'TLSv1.2' });
+  await expect(once(socket, 'secureConnect')).rejects.toThrow();
+  socket.destroy();
+});
+
 test('rejects a resumed TLS session, because its certificate may have expired', async () => {
   const second = { port, ...tlsOptionsOf(await certificateOf(clusterCa, 2)), ...SKIP_SERVER_CHECK };
   const first = secure(second);

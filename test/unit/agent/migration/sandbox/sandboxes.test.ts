@@ -1,4 +1,5 @@
-// Tests that a sandbox leaves no record of its network proxy behind, even if the sandbox ends while the proxy starts.
+// Tests that a sandbox leaves no record of its network proxy behind, even if the sandbox ends while the proxy starts,
+// and that only its home node can end a sandbox.
 import { EventEmitter } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -51,4 +52,17 @@ test.each([
   } finally {
     scratch.remove();
   }
+});
+
+test('ends a sandbox only at the request of the node that serves the sandbox', async () => {
+  const scratch = scratchDirectory();
+  const sandboxes = new Sandboxes({ config: { paths: { state: scratch.path } } } as never, () => false);
+  scratch.remove();
+  const link = new Link();
+  sandboxes['sandboxes'].set('id', Promise.resolve({ record: { home: 1 }, link } as never));
+  jest.mocked(endpoint.stopEndpoint).mockClear();
+  await sandboxes.end('id', 3);
+  expect(endpoint.stopEndpoint).not.toHaveBeenCalled();
+  await sandboxes.end('id', 1);
+  expect(endpoint.stopEndpoint).toHaveBeenCalledWith(link, true);
 });
