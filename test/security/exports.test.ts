@@ -712,6 +712,19 @@ test('creates no setuid or setgid program', async () => {
     expect(fs.statSync(pathOf(`anna/job/${name}`)).mode & 0o7777).toBe(0o755);
 });
 
+test('opens no existing setuid or setgid program to other users through an ACL', async () => {
+  const acl = encodeUint32s(2, ...[0x01, 0x04, 0x20].flatMap((tag) => [(7 << 16) | tag, 0xffffffff]));
+  const modeAfterAcl = async (mode: number): Promise<number> => {
+    const path = `anna/job/program-${mode}`;
+    createOwned(path, mode, '');
+    await errnoOf(FUSE.setxattr, path, encodeUint32s(acl.length, 0), names('system.posix_acl_access'), acl);
+    return fs.statSync(pathOf(path)).mode & 0o7777;
+  };
+  expect([await modeAfterAcl(0o4700), await modeAfterAcl(0o2644), await modeAfterAcl(0o700)]).toEqual([
+    0o4700, 0o2644, 0o777,
+  ]);
+});
+
 test('lets no other user write a directory, where that user could create symbolic links', async () => {
   const modeOf = (path: string): number => fs.statSync(pathOf(`anna/job/${path}`)).mode & 0o777;
   expect(await setAttributes('anna/job', SET_MODE, 0o777)).toBe(0);

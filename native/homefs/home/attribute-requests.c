@@ -147,11 +147,6 @@ int do_statfs(struct request *request) {
     return result;
 }
 
-/* Callers report EOPNOTSUPP, after which cp(1) and tar(1) fall back to chmod(2). */
-static bool is_attribute_change_denied(const struct request *request) {
-    return !may_change_attribute(request->name, type_of_node(request->in.nodeid) == S_IFDIR);
-}
-
 int do_setxattr(struct request *request) {
     /* The request has the short, compatible layout, because do_init() does not ask for FUSE_SETXATTR_EXT. */
     const struct fuse_setxattr_in *in = (const void *)request->argument;
@@ -162,7 +157,7 @@ int do_setxattr(struct request *request) {
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
     int result = -EOPNOTSUPP;
-    if (!is_attribute_change_denied(request)) {
+    if (may_change_attribute(fd, request->name)) {
         bool is_set = has_space_for_attribute(fd, in->size) &&
                       setxattr(proc_path(fd), request->name, value, in->size, (int)in->flags) == 0;
         result = is_set ? 0 : -errno;
@@ -220,7 +215,7 @@ int do_removexattr(struct request *request) {
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
     int result = -EOPNOTSUPP;
-    if (!is_attribute_change_denied(request))
+    if (may_change_attribute(fd, request->name))
         result = removexattr(proc_path(fd), request->name) != 0 ? -errno : 0;
     unpin_node(request->in.nodeid);
     return request->is_in_doubt && result == -ENODATA ? 0 : result;

@@ -140,8 +140,13 @@ bool may_change_group(int directory, gid_t gid) {
            (fstat(directory, &file) == 0 && (file.st_gid == gid || (file.st_mode & S_IWGRP) == 0));
 }
 
-/* The ACLs of POSIX, NFSv4 and SMB are all in this namespace. */
-bool may_change_attribute(const char *name, bool is_directory) {
+/*
+ * The ACLs of POSIX, NFSv4 and SMB are all in this namespace. An ACL changes the permissions but keeps the
+ * setuid and setgid bits. No request adds those bits, so a concurrent chmod cannot invalidate the result.
+ */
+bool may_change_attribute(int fd, const char *name) {
     static const char PREFIX[] = "system.";
-    return !is_restricted || !is_directory || strncmp(name, PREFIX, strlen(PREFIX)) != 0;
+    struct stat file;
+    if (!is_restricted || strncmp(name, PREFIX, strlen(PREFIX)) != 0) return true;
+    return fstat(fd, &file) == 0 && !S_ISDIR(file.st_mode) && (file.st_mode & (S_ISUID | S_ISGID)) == 0;
 }

@@ -59,5 +59,8 @@ mode_t permitted_mode(mode_t mode, bool is_directory);
 /* Whether a request may give a directory the group `gid`, which is -1 for no change. */
 bool may_change_group(int directory, gid_t gid);
 
-/* Whether a request may set or remove the extended attribute `name`. */
-bool may_change_attribute(const char *name, bool is_directory);
+/*
+ * Whether a request may set or remove the extended attribute `name` of the file `fd`. Callers report
+ * EOPNOTSUPP, after which cp(1) and tar(1) fall back to chmod(2).
+ */
+bool may_change_attribute(int fd, const char *name);
