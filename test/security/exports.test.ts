@@ -712,12 +712,16 @@ test('creates no setuid or setgid program', async () => {
     expect(fs.statSync(pathOf(`anna/job/${name}`)).mode & 0o7777).toBe(0o755);
 });
 
+// The entries of an ACL for the owner, the group and others, each with all permissions.
+const OPEN_ACL = encodeUint32s(2, ...[0x01, 0x04, 0x20].flatMap((tag) => [(7 << 16) | tag, 0xffffffff]));
+const setOpenAcl = (path: string, name = 'system.posix_acl_access'): Promise<number> =>
+  errnoOf(FUSE.setxattr, path, encodeUint32s(OPEN_ACL.length, 0), names(name), OPEN_ACL);
+
 test('opens no existing setuid or setgid program to other users through an ACL', async () => {
-  const acl = encodeUint32s(2, ...[0x01, 0x04, 0x20].flatMap((tag) => [(7 << 16) | tag, 0xffffffff]));
   const modeAfterAcl = async (mode: number): Promise<number> => {
     const path = `anna/job/program-${mode}`;
     createOwned(path, mode, '');
-    await errnoOf(FUSE.setxattr, path, encodeUint32s(acl.length, 0), names('system.posix_acl_access'), acl);
+    await setOpenAcl(path);
     return fs.statSync(pathOf(path)).mode & 0o7777;
   };
   expect([await modeAfterAcl(0o4700), await modeAfterAcl(0o2644), await modeAfterAcl(0o700)]).toEqual([
@@ -725,16 +729,25 @@ test('opens no existing setuid or setgid program to other users through an ACL',
   ]);
 });
 
+test('opens no program with a file capability to other users', async () => {
+  const path = 'anna/job/program';
+  createOwned(path, 0o700, '');
+  // A struct vfs_cap_data of revision 2, with CAP_NET_RAW.
+  const capability = 'struct.pack("5I", 0x2000001, 1 << 13, 0, 0, 0)';
+  const setCapability = `import os, struct, sys; os.setxattr(sys.argv[1], "security.capability", ${capability})`;
+  execFileSync(PYTHON, ['-c', setCapability, pathOf(path)]);
+  expect([await setAttributes(path, SET_MODE, 0o777), await setOpenAcl(path)]).toEqual([EPERM, EOPNOTSUPP]);
+  expect(fs.statSync(pathOf(path)).mode & 0o7777).toBe(0o700);
+});
+
 test('lets no other user write a directory, where that user could create symbolic links', async () => {
   const modeOf = (path: string): number => fs.statSync(pathOf(`anna/job/${path}`)).mode & 0o777;
   expect(await setAttributes('anna/job', SET_MODE, 0o777)).toBe(0);
   expect(await errnoOf(FUSE.mkdir, 'anna/job', encodeUint32s(0o777, 0), names('new'))).toBe(0);
   expect([modeOf('.'), modeOf('new')]).toEqual([0o755, 0o755]);
-  // The entries of an ACL for the owner, the group and others, each with all permissions.
-  const acl = encodeUint32s(2, ...[0x01, 0x04, 0x20].flatMap((tag) => [(7 << 16) | tag, 0xffffffff]));
   for (const name of ['system.posix_acl_access', 'system.posix_acl_default'])
     expect([
-      await errnoOf(FUSE.setxattr, 'anna/job', encodeUint32s(acl.length, 0), names(name), acl),
+      await setOpenAcl('anna/job', name),
       await errnoOf(FUSE.removexattr, 'anna/job', names(name)),
     ]).toEqual([EOPNOTSUPP, EOPNOTSUPP]);
 });

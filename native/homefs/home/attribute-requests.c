@@ -83,6 +83,7 @@ static int change_attributes(const struct fuse_setattr_in *in, uint32_t tree_pid
     if (is_directory && mode != (in->mode & 07777) && is_ghost(fd)) mode = in->mode & 07777;
     uid_t uid = (in->valid & FATTR_UID) != 0 ? in->uid : (uid_t)-1;
     gid_t gid = (in->valid & FATTR_GID) != 0 ? in->gid : (gid_t)-1;
+    if ((in->valid & FATTR_MODE) != 0 && !may_change_mode(fd)) return errno = EPERM, -1;
     if (is_directory && !may_change_group(fd, gid)) return errno = EPERM, -1;
     if ((in->valid & (FATTR_UID | FATTR_GID)) != 0 && fchownat(fd, "", uid, gid, AT_EMPTY_PATH) != 0)
         return -1;

@@ -4,12 +4,14 @@
  */
 #include "homefs/home/exports.h"
 
+#include "homefs/home/proc-path.h"
 #include "homefs/home/temp-directories.h"
 #include "homefs/mounts.h"
 #include "lib/errors.h"
 #include "lib/privileges.h"
 #include "lib/text-files.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <stdio.h>
@@ -17,6 +19,7 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 static bool is_restricted;
@@ -140,6 +143,12 @@ bool may_change_group(int directory, gid_t gid) {
            (fstat(directory, &file) == 0 && (file.st_gid == gid || (file.st_mode & S_IWGRP) == 0));
 }
 
+/* No request can add a file capability, so the result cannot become outdated. */
+bool may_change_mode(int fd) {
+    return !is_restricted || (getxattr(proc_path(fd), "security.capability", NULL, 0) < 0 &&
+                              (errno == ENODATA || errno == EOPNOTSUPP));
+}
+
 /*
  * The ACLs of POSIX, NFSv4 and SMB are all in this namespace. An ACL changes the permissions but keeps the
  * setuid and setgid bits. No request adds those bits, so a concurrent chmod cannot invalidate the result.
@@ -148,5 +157,6 @@ bool may_change_attribute(int fd, const char *name) {
     static const char PREFIX[] = "system.";
     struct stat file;
     if (!is_restricted || strncmp(name, PREFIX, strlen(PREFIX)) != 0) return true;
-    return fstat(fd, &file) == 0 && !S_ISDIR(file.st_mode) && (file.st_mode & (S_ISUID | S_ISGID)) == 0;
+    return fstat(fd, &file) == 0 && !S_ISDIR(file.st_mode) && (file.st_mode & (S_ISUID | S_ISGID)) == 0 &&
+           may_change_mode(fd);
 }

@@ -52,9 +52,15 @@ bool supersedes_descriptor(int fd);
  * Returns the mode that a request may give to a file. A restricted server creates no setuid or setgid
  * programs, which would give the user's credentials to anybody with an account on the home node. Such a
  * server also lets no other user write a directory, because that user could create the symbolic links that
- * the server refuses (symlink-guard.h). The next two functions close the other ways to grant that access.
+ * the server refuses (symlink-guard.h). The next three functions close the other ways to grant such access.
  */
 mode_t permitted_mode(mode_t mode, bool is_directory);
+
+/*
+ * Whether a request may change the mode of the file `fd`. A file capability survives both a chmod and a write
+ * through a mapping, so another user with write access could put any program into such a file.
+ */
+bool may_change_mode(int fd);
 
 /* Whether a request may give a directory the group `gid`, which is -1 for no change. */
 bool may_change_group(int directory, gid_t gid);
