@@ -12,6 +12,7 @@ import type { CommandResult, TestProcess } from '../../helpers/running';
 const scratch = scratchDirectory();
 const INHERITED = join(__dirname, '../../fixtures/inherited.py');
 const GRANT_CAPABILITIES = 'krgcapset -d +CAN_MIGRATE,DISTANT_FORK';
+const LONG_BUSY = './busy $((400 * ATTEMPT)) 0 < /dev/null';
 let lab: Lab;
 let busy: string;
 const load: TestProcess[] = [];
@@ -46,12 +47,17 @@ async function countLaunches(comm: string): Promise<number> {
 
 /**
  * Runs `command` repeatedly until n1 has learned that programs named `comm` use enough CPU time, and launches
- * one remotely.
+ * one remotely. The command must multiply its work by `$ATTEMPT`, because earlier launches on a busy machine
+ * can raise the estimated cost of a launch above any fixed amount of work.
  */
 async function trainPlacement(command: string, comm: string): Promise<void> {
   const before = await countLaunches(comm);
+  let attempt = 0;
   await eventually(
-    async () => (await shell(`${GRANT_CAPABILITIES}; ${command}; true`), await countLaunches(comm)),
+    async () => {
+      await shell(`export ATTEMPT=${++attempt}; ${GRANT_CAPABILITIES}; ${command}; true`);
+      return countLaunches(comm);
+    },
     (count) => count > before,
     60_000,
   );
@@ -89,7 +95,7 @@ async function expectedOutput(): Promise<string> {
 }
 
 test("launches a shell's commands on the idle node, with their pipes, files and exit statuses", async () => {
-  await trainPlacement('./busy 400 0 < /dev/null', 'busy');
+  await trainPlacement(LONG_BUSY, 'busy');
   const before = await countLaunches('busy');
   // After a late placement decision, all commands start locally for two seconds.
   await eventually(
@@ -109,7 +115,7 @@ test("launches a shell's commands on the idle node, with their pipes, files and 
 test.each(['landlock', 'seccomp'])(
   'launches no command out of a sandbox with %s',
   async (kind) => {
-    await trainPlacement('./busy 400 0 < /dev/null', 'busy');
+    await trainPlacement(LONG_BUSY, 'busy');
     const before = await countLaunches('busy');
     const confine = `python3 ${join(__dirname, '../../fixtures/confine.py')} ${kind}`;
     const commands = 'for i in 1 2; do ./busy 400 $i < /dev/null; echo $?; done';
@@ -123,7 +129,7 @@ test.each(['landlock', 'seccomp'])(
 );
 
 test('launches a child of make 4.4 remotely, although MAKEFLAGS offers it the jobserver', async () => {
-  await trainPlacement('MAKEFLAGS="-j6 --jobserver-auth=fifo:/tmp/GMfifo1" ./busy 400 0 < /dev/null', 'busy');
+  await trainPlacement(`MAKEFLAGS="-j6 --jobserver-auth=fifo:/tmp/GMfifo1" ${LONG_BUSY}`, 'busy');
 }, 120_000);
 
 test('keeps programs that run for only milliseconds local', async () => {
@@ -140,7 +146,10 @@ test('keeps programs that run for only milliseconds local', async () => {
 
 test('gives a remote program the same inherited state as a local one', async () => {
   mkdirSync(join(scratch.path, 'same'), { recursive: true });
-  writeFileSync(join(scratch.path, 'same/inherited.py'), 'sum(range(100_000_000))\n');
+  writeFileSync(
+    join(scratch.path, 'same/inherited.py'),
+    'import os\nsum(range(100_000_000 * int(os.environ["ATTEMPT"])))\n',
+  );
   await trainPlacement('/usr/bin/python3 same/inherited.py', 'python3');
   const probe = `/usr/bin/python3 ${INHERITED} a 'b  c' 2>&1 5< ${busy} 8>> added < /dev/null | cat`;
   await expectAllLaunchedRemotely(probe, 'python3', 1, await shell(probe));
@@ -149,7 +158,7 @@ test('gives a remote program the same inherited state as a local one', async () 
 test('preserves the names by which a script and a program with a different argv[0] were called', async () => {
   writeFileSync(
     join(scratch.path, 'tool'),
-    '#!/bin/bash -u\nread -r comm < /proc/$$/comm\necho "$0 $comm ($*)"\n[ $# -gt 1 ] || for ((i = 0; i < 300000; i++)); do :; done\n',
+    '#!/bin/bash -u\nread -r comm < /proc/$$/comm\necho "$0 $comm ($*)"\n[ $# -gt 1 ] || for ((i = 0; i < 300000 * ATTEMPT; i++)); do :; done\n',
     { mode: 0o755 },
   );
   writeFileSync(join(scratch.path, 'interpreter'), '#!./tool x\n', { mode: 0o755 });
@@ -160,7 +169,7 @@ test('preserves the names by which a script and a program with a different argv[
   await expectAllLaunchedRemotely(call, 'tool', 2, await shell(call));
   const renamed = `(exec -a funny ./named -e 'for (1..$ENV{LOOPS}) {} open(F, "/proc/self/cmdline"); print "$^X ", join(" ", @ARGV, <F>), "\\n"; exit 9' a b); echo $?`;
   // A remote launch is expensive on a busy node, so the program must run long enough to justify it.
-  await trainPlacement(`export LOOPS=40000000; ${renamed}`, 'named');
+  await trainPlacement(`export LOOPS=$((40000000 * ATTEMPT)); ${renamed}`, 'named');
   expect(await shell(`${GRANT_CAPABILITIES}; ${renamed}`)).toMatchObject({
     code: 0,
     stderr: '',
@@ -197,7 +206,7 @@ test('distributes krgrun make -j for an ordinary user without further options', 
 }, 120_000);
 
 test('launches a program that has too many groups to return only on request', async () => {
-  await trainPlacement('./busy 400 0 < /dev/null', 'busy');
+  await trainPlacement(LONG_BUSY, 'busy');
   const before = await countLaunches('busy');
   const inGroups = 'setpriv --groups $(seq -s, 20000 20700)';
   await shell(`${inGroups} bash -c '${GRANT_CAPABILITIES}; ${SIX_JOBS}'`);
@@ -211,7 +220,7 @@ test('launches a program that has too many groups to return only on request', as
 // A job (a process tree that krg checkpoints periodically) could not be checkpointed while some of its
 // processes ran on another node.
 test('neither launches remotely nor automatically migrates the children of a job', async () => {
-  await trainPlacement('./busy 400 0 < /dev/null', 'busy');
+  await trainPlacement(LONG_BUSY, 'busy');
   const before = await countLaunches('busy');
   const { stdout } = await shell(`
     ${GRANT_CAPABILITIES}; krgcapset -k $$ -e +SURVIVE; ${SIX_JOBS}; krgrun ${PRINT_NODE}
