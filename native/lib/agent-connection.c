@@ -19,13 +19,29 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/*
+ * Forks, and returns in the child. The parent exits with status 0 when the child writes a byte to the
+ * returned descriptor, and with a failure if the child exits first.
+ */
+static int fork_daemon(void) {
+    int ends[2];
+    char byte;
+    pid_t child = pipe2(ends, O_CLOEXEC) == 0 ? fork() : -1;
+    if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
+    if (child == 0) return ends[1];
+    close(ends[1]);
+    _exit(read(ends[0], &byte, 1) == 1 ? 0 : EXIT_REFUSED);
+}
+
 void agent_prepare(struct agent *agent) {
+    const int ready = fork_daemon();
     agent->connection.fd = -1;
     agent->listener = listen_at_env_address();
     if (agent->listener < 0)
         die(EXIT_REFUSED, "cannot listen: %s",
             errno == EADDRINUSE ? "another instance is already running" : strerror(errno));
-    daemonize(agent->listener);
+    if (write(ready, "", 1) != 1) die(EXIT_REFUSED, "cannot report the start: %m");
+    detach_daemon(&agent->listener, 1);
     /*
      * Raise the limit, because poll(2) accepts at most RLIMIT_NOFILE entries, and krg-pages needs a
      * descriptor for each process that a migrated program forks.

@@ -17,7 +17,10 @@ struct agent {
 
 enum { AGENT_POLLS = 2 };
 
-/* Listens on the abstract address that the agent passed in KRG_ADDRESS, and daemonizes. Exits on failure. */
+/*
+ * Daemonizes, and listens on the abstract address that the agent passed in KRG_ADDRESS. The daemon itself
+ * calls listen(2), so that SO_PEERCRED gives the agent the daemon's PID. Exits on failure.
+ */
 void agent_prepare(struct agent *agent);
 
 /* Fills in AGENT_POLLS entries of `pollfds`. */

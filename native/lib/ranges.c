@@ -12,6 +12,7 @@
 
 size_t ranges_first_after(const struct ranges *ranges, uint64_t address) {
     size_t low = 0, high = ranges->count;
+    if (high > 0 && ranges->items[high - 1].end <= address) return high; /* makes appending cheap */
     while (low < high) {
         size_t middle = low + (high - low) / 2;
         if (ranges->items[middle].end <= address) low = middle + 1;
@@ -171,6 +172,29 @@ bool ranges_find_by_source(const struct ranges *ranges, uint64_t source, uint64_
     for (size_t i = 0; i < ranges->count; i++)
         if (intersect_source(&ranges->items[i], source, length, piece)) return true;
     return false;
+}
+
+static void split_by_source(struct ranges *ranges, uint64_t source) {
+    struct range piece;
+    if (ranges_find_by_source(ranges, source, 1, &piece)) split(ranges, piece.start);
+}
+
+struct range ranges_remove_by_source(struct ranges *ranges, uint64_t source, uint64_t length) {
+    struct range span = {0}, piece;
+    if (!ranges_find_by_source(ranges, source, length, &span)) return span;
+    split_by_source(ranges, source);
+    split_by_source(ranges, source + length);
+    size_t kept_count = ranges_first_after(ranges, span.start);
+    for (size_t i = kept_count; i < ranges->count; i++) {
+        if (intersect_source(&ranges->items[i], source, length, &piece)) {
+            ranges->bytes -= piece.end - piece.start;
+            span.end = piece.end;
+        } else {
+            ranges->items[kept_count++] = ranges->items[i];
+        }
+    }
+    ranges->count = kept_count;
+    return span;
 }
 
 void ranges_copy(struct ranges *to, const struct ranges *from) {

@@ -22,7 +22,7 @@ struct ranges {
 
 /*
  * Adds [start, end), with source addresses equal to the current addresses. Parts that are already in the set
- * stay unchanged.
+ * stay unchanged. Each hole that is filled can take linear time, so use ranges_union() for a peer's ranges.
  */
 void ranges_add(struct ranges *ranges, uint64_t start, uint64_t end);
 
@@ -55,6 +55,12 @@ size_t ranges_first_after(const struct ranges *ranges, uint64_t address);
  */
 bool ranges_find_by_source(const struct ranges *ranges, uint64_t source, uint64_t length,
                            struct range *piece);
+
+/*
+ * Removes all parts whose source addresses lie in [source, source + length), in linear time. Returns the
+ * smallest span of current addresses that contains those parts, which is empty if nothing was removed.
+ */
+struct range ranges_remove_by_source(struct ranges *ranges, uint64_t source, uint64_t length);
 
 void ranges_copy(struct ranges *to, const struct ranges *from);
 void ranges_clear(struct ranges *ranges);

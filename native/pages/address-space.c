@@ -332,12 +332,12 @@ bool install_pages(struct spaces *spaces, uint32_t image_pid, uint64_t source, c
 }
 
 void mark_absent(struct spaces *spaces, uint32_t image_pid, uint64_t source, uint64_t length) {
-    struct range piece;
     for (int i = 0; i < spaces->count; i++) {
         struct space *space = spaces->items[i];
         if (space->image_pid != image_pid) continue;
-        while (ranges_find_by_source(&space->missing, source, length, &piece))
-            resolve_range(spaces, space, &piece, piece.end - piece.start, false);
+        /* A thread that waits for another page in the span faults again. */
+        const struct range span = ranges_remove_by_source(&space->missing, source, length);
+        if (span.start < span.end) space_wake(space, span.start, span.end - span.start);
     }
 }
 

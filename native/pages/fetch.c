@@ -55,6 +55,7 @@ static bool handle_message(void *context, const struct message *message, const u
         return true;
     case MESSAGE_CHUNK: return decoder_begin(&fetch->decoder, message, payload);
     case MESSAGE_GAP:
+        if ((message->address | message->length) % KRG_PAGE_BYTES != 0) return false;
         mark_absent(&fetch->spaces, message->image_pid, message->address, message->length);
         return true;
     default: return true;

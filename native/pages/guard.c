@@ -3,6 +3,8 @@
  * shares the descriptor table of the worker (the child that does the fetching), and so keeps the userfaultfds
  * open if the worker dies. Closing a userfaultfd would make missing pages read as zeros. If pages are still
  * missing, the guard therefore kills the guest (the restored process tree) before exiting.
+ *
+ * On SIGTERM, the guard kills the worker. The agent thus ends a worker that does not follow its orders.
  */
 #include "pages/guard.h"
 
@@ -11,7 +13,6 @@
 #include "lib/text-files.h"
 #include "pages/fetch-broker.h"
 
-#include <errno.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -52,15 +53,28 @@ struct guard *guard_prepare(void) {
     return guard;
 }
 
-bool guard_start(struct guard *guard) {
-    static const struct syscall_rule RULES[] = {ALLOW(wait4), ALLOW(pread64)};
-    /* Like fork(2), but both processes share one descriptor table. */
-    pid_t worker = (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
-    if (worker <= 0) return worker == 0 || fail("cannot fork: %m");
-    if (!ALLOW_ONLY_SYSCALLS(RULES)) kill(worker, SIGKILL);
-    for (int status; waitpid(worker, &status, 0) < 0 && errno == EINTR;) continue;
+/* `signals` is the blocked set of SIGCHLD and SIGTERM. */
+static _Noreturn void run_guard(const struct guard *guard, pid_t worker, const sigset_t *signals) {
+    const struct syscall_rule rules[] = {ALLOW(wait4), ALLOW(pread64), ALLOW(rt_sigtimedwait),
+                                         ALLOW_IF(kill, 0, (unsigned)worker)};
+    if (!ALLOW_ONLY_SYSCALLS(rules)) kill(worker, SIGKILL);
+    while (waitpid(worker, NULL, WNOHANG) == 0)
+        if (sigwaitinfo(signals, NULL) == SIGTERM) kill(worker, SIGKILL);
     if (guard->armed) kill_guest(guard);
     _exit(0);
+}
+
+bool guard_start(struct guard *guard) {
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGCHLD);
+    sigaddset(&signals, SIGTERM);
+    sigprocmask(SIG_BLOCK, &signals, NULL);
+    /* Like fork(2), but both processes share one descriptor table. */
+    pid_t worker = (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
+    if (worker > 0) run_guard(guard, worker, &signals);
+    sigprocmask(SIG_UNBLOCK, &signals, NULL);
+    return worker == 0 || fail("cannot fork: %m");
 }
 
 bool guard_set_cgroup(struct guard *guard, const char *cgroup) {

@@ -235,10 +235,13 @@ bool source_request(struct source *source, uint32_t image_pid, const struct wire
     if (memory == NULL) return false;
     if (source->first_ms == 0) source->first_ms = now_ms();
     memory->has_requests = true;
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         if (!is_valid_range(ranges[i].start, ranges[i].end)) return false;
-        ranges_add(&memory->requested, ranges[i].start, ranges[i].end);
-    }
+    /* One message holds few ranges. Only the large set must be updated in a single pass. */
+    struct ranges added = {0};
+    for (size_t i = 0; i < count; i++) ranges_add(&added, ranges[i].start, ranges[i].end);
+    ranges_union(&memory->requested, &added);
+    ranges_clear(&added);
     return true;
 }
 

@@ -27,7 +27,7 @@ static const long long LINGER_TIMEOUT_MS = 600000;
 
 /*
  * Limits the time spent on the target's messages before the broker's orders are read again. Otherwise a
- * target that never stops sending could block the broker, which then could not end this process.
+ * target that never stops sending could block the broker.
  */
 enum { RECEIVE_SLICE_MS = 10 };
 

@@ -38,6 +38,11 @@ describe('follows a mapping that mremap moves', () => {
     ],
     ['and that is then unmapped', 'remap:20-22>31 unmap:20-22 unmap:31-33', '10-14<10'],
     ['and moves back', 'remap:20-22>31 unmap:20-22 remap:31-33>20 unmap:31-33', '10-14<10 20-22<20'],
+    [
+      'and of which the source reports a part as absent',
+      'remap:20-22>2 unmap:20-22 remap:10-11>30 unmap:10-11 idle absent:13-21',
+      '3-4<21 11-13<11 30-31<10',
+    ],
     ['twice with MREMAP_DONTUNMAP', 'remap:20-22>31 remap:31-33>41', '10-14<10 41-43<20'],
     [
       'to the source of an earlier MREMAP_DONTUNMAP, and that is then unmapped',

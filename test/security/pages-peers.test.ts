@@ -20,7 +20,7 @@ import { injectSyscall } from '../helpers/inject-syscall';
 import { scratchDirectory } from '../helpers/migration';
 
 const MESSAGE = { hello: 1, welcome: 2, file: 3, endImages: 4, request: 5, urgent: 6, complete: 9 };
-const [CHUNK, ACK] = [7, 11];
+const [CHUNK, GAP, ACK] = [7, 8, 11];
 const [MSG_FASTOPEN, SOCKADDR_BYTES] = [0x2000_0000, 16];
 const PAGE = 4096n;
 const TIMEOUT_MS = 20_000;
@@ -59,6 +59,35 @@ const request = (pid: number, bounds: readonly bigint[]): Buffer =>
   message(MESSAGE.request, pid, Buffer.from(BigUint64Array.from(bounds).buffer));
 const times = <Item>(length: number, make: (index: number) => Item): Item[] =>
   Array.from({ length }, (_, index) => make(index));
+const read = (pid: string, name: string): string =>
+  attempt(() => readFileSync(`/proc/${pid}/${name}`, 'latin1')) ?? '';
+
+/** Returns the processes of the current krg-pages, without zombies. */
+const helperPids = (): string[] =>
+  readdirSync('/proc')
+    .filter((pid) => /^\d+$/.test(pid) && read(pid, 'comm').startsWith('krg-pages'))
+    .filter((pid) => read(pid, 'cmdline').includes(`\0${process.pid}.1.${transferCount}\0`));
+
+/** Stops the process that reads from the network, which then ignores all orders like a busy process. */
+function stopNetworkProcess(): void {
+  const confined = helperPids().filter((pid) => /^Uid:\s+65531/m.test(read(pid, 'status')));
+  const isChild = (pid: string): boolean =>
+    helperPids().includes(/^PPid:\s+(\d+)/m.exec(read(pid, 'status'))?.[1] ?? '');
+  process.kill(Number(confined.find(isChild)), 'SIGSTOP');
+}
+
+async function expectExitAtEnd(): Promise<void> {
+  pages.end();
+  try {
+    await eventually(
+      () => Promise.resolve(helperPids()),
+      (pids) => pids.length === 0,
+      TIMEOUT_MS,
+    );
+  } finally {
+    for (const pid of helperPids()) attempt(() => process.kill(Number(pid), 'SIGKILL'));
+  }
+}
 
 describe('the sender', () => {
   /** Starts a sender, and plays its target with `play`. Returns the target's port, which the caller closes. */
@@ -123,6 +152,21 @@ describe('the sender', () => {
     ],
   ])('disconnects a target that sends %s', async (_attack, messages) => {
     expect(await accepts(messages())).toBe(false);
+  });
+
+  // A quadratic merge would need many minutes.
+  test('merges a request that fills the holes between half a million ranges', async () => {
+    expect(await accepts([...times(128, separateRanges), request(1, [0n, 1n << 40n])])).toBe(true);
+  });
+
+  test('exits although the broker is waiting for a sender that takes no orders', async () => {
+    const port = await connectSender((socket) => socket.write(message(MESSAGE.welcome)));
+    await pages.until(() => pages.isConnected, TIMEOUT_MS, 'not connected');
+    port.close();
+    stopNetworkProcess();
+    // Each frame causes an order, and far fewer orders fit into the sender's socket.
+    times(5000, () => pages.send(FRAME.memory, encodeControl('PagesMemory', { processes: [] })));
+    await expectExitAtEnd();
   });
 
   test("follows the agent's orders while the target never stops sending", async () => {
@@ -271,15 +315,47 @@ describe('the receiver', () => {
     expect(acknowledged.length).toBeLessThan(chunkCount);
   });
 
-  const read = (pid: string, name: string): string =>
-    attempt(() => readFileSync(`/proc/${pid}/${name}`, 'latin1')) ?? '';
-  const receiverPids = (): string[] =>
-    readdirSync('/proc')
-      .filter((pid) => /^\d+$/.test(pid) && read(pid, 'comm').startsWith('krg-pages'))
-      .filter((pid) => read(pid, 'cmdline').includes(`\0${process.pid}.1.${transferCount}\0`));
+  function gap(address: bigint, length: bigint): Buffer {
+    const header = message(GAP, 1, undefined, address);
+    header.writeBigUInt64LE(length, 24);
+    return header;
+  }
+
+  test.each([
+    ['address', gap(1n, PAGE)],
+    ['length', gap(PAGE, 1n)],
+  ])('disconnects a source that sends a gap with an unaligned %s', async (_field, invalid) => {
+    await sendAll(invalid, message(MESSAGE.endImages));
+    await pages.until(
+      () => pages.hasReceivedImages || Boolean(pages.connectionError),
+      TIMEOUT_MS,
+      'no verdict',
+    );
+    expect(pages.connectionError).toBe('invalid message from the peer');
+  });
+
+  // A quadratic removal would need minutes.
+  test('removes half a million missing ranges with one gap', async () => {
+    const end = 2 ** 20 * Number(PAGE);
+    const waitForMissingBytes = (bytes: number): Promise<void> => {
+      pages.send(FRAME.progress);
+      return pages.until(() => pages.missingBytes === bytes, TIMEOUT_MS, `not ${bytes} missing bytes`);
+    };
+    pages.send(FRAME.expect, encodeControl('PagesExpect', { ranges: [{ pid: 1, start: 0, end }] }));
+    await waitForMissingBytes(end);
+    const splits = times(2 ** 19, (index) => gap(BigInt(2 * index) * PAGE, PAGE));
+    await sendAll(Buffer.concat(splits), gap(0n, BigInt(end) - PAGE), message(MESSAGE.endImages));
+    await pages.until(() => pages.hasReceivedImages, TIMEOUT_MS, 'the gaps were not handled');
+    await waitForMissingBytes(Number(PAGE));
+  });
+
+  test('exits although the worker takes no orders', async () => {
+    stopNetworkProcess();
+    await expectExitAtEnd();
+  });
 
   test('has a memory limit', () => {
-    const limits = receiverPids().flatMap(
+    const limits = helperPids().flatMap(
       (pid) => /^Max data size +(\w+)/m.exec(read(pid, 'limits'))?.[1] ?? [],
     );
     expect([...new Set(limits)]).toEqual([String(512 << 20)]);
@@ -300,7 +376,7 @@ describe('the receiver', () => {
     suffix = Buffer.of(23, 3, 3);
     socket.write(message(MESSAGE.endImages));
     await pages.until(() => pages.hasReceivedImages, TIMEOUT_MS, 'the images did not end');
-    const pids = receiverPids();
+    const pids = helperPids();
     while (pids.some((pid) => /^State:\s+R/m.test(read(pid, 'status')))) await pause(10);
     // A receiver that spins sleeps only after it has closed the idle connection.
     await pause(100);

@@ -71,6 +71,7 @@ export class SourceOutcome {
     const { isOriginal, pid, sockets } = tree.record;
     tree.phase = 'ending';
     try {
+      tree.pages?.end(); // before the thaw, because the target must not read what the tree computes next
       if (sockets !== undefined) await settleSocketFiles(this.agent, tree, 'restore');
       await this.restoreInterruptedWaits(tree);
       if (isOriginal) await this.leaveFreezeCgroup(tree);

@@ -1,10 +1,19 @@
 // The agent's connection to one of krg's long-lived C helpers, such as a deputy, a shim or krg-pages
 // (docs/reference/native-protocol.md). The owner of a link is responsible for reconnecting.
+import type { Socket } from 'node:net';
 import { FramedSocket } from './framed-socket';
 import type { Frame } from '../wire/frames';
 
 /** A framed socket on which a caller can wait for a particular frame. */
 export class NativeLink extends FramedSocket {
+  /** @param outerPid the PID of the process that opened the helper's listening socket, from SO_PEERCRED */
+  constructor(
+    socket: Socket,
+    readonly outerPid?: number,
+  ) {
+    super(socket);
+  }
+
   /**
    * Resolves with the next frame that has one of the given types. Rejects if the link closes or the timeout
    * expires.

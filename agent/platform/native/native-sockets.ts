@@ -111,8 +111,8 @@ export class NativeSockets {
     ) {
       // krg-listener would wait for a stalled process, and delay all other connections.
       const address = unlessStalled(() => locate(this.address(kind, id), outerPid));
-      const socket = address && (await this.connect(address, isExpectedPeer));
-      if (socket !== undefined) return new NativeLink(socket);
+      const link = address && (await this.connect(address, isExpectedPeer));
+      if (link !== undefined) return link;
       if (attemptsLeft <= 1) throw new Error(`krg-${kind} for ${id} is not listening`);
       await delay(pauseMs);
     }
@@ -127,8 +127,7 @@ export class NativeSockets {
     const address = locate(this.address(kind, id), undefined);
     for (;;) {
       try {
-        const socket = await this.connect(address, isRootPeer);
-        return socket && new NativeLink(socket);
+        return await this.connect(address, isRootPeer);
       } catch {
         await delay(MAX_RESTART_DELAY_MS);
       }
@@ -138,7 +137,7 @@ export class NativeSockets {
   private connect(
     address: AbstractAddress,
     isExpectedPeer: (peer: Caller) => boolean,
-  ): Promise<Socket | undefined> {
+  ): Promise<NativeLink | undefined> {
     const attempt = this.queue.then(async () => {
       // Retry if krg-listener was killed, because its death says nothing about the helper.
       for (
@@ -149,7 +148,8 @@ export class NativeSockets {
         const result = await this.requestConnection(address);
         if (result === undefined) continue;
         if (result === 'not-listening') return undefined;
-        return isExpectedPeer(result.peer) ? result.socket : void result.socket.destroy();
+        const { peer, socket } = result;
+        return isExpectedPeer(peer) ? new NativeLink(socket, peer.pid) : void socket.destroy();
       }
       throw new Error('krg-listener is not responding');
     });

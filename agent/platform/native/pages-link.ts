@@ -4,6 +4,7 @@
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { startDaemon } from '../linux/child-process';
+import { identifyProcesses, killProcess, type StartedProcess } from '../linux/proc/process-ref';
 import { decodeControl, encodeControl } from '../wire/control';
 import { FRAME, type Frame } from '../wire/frames';
 import type { NativeLink } from './native-link';
@@ -32,6 +33,13 @@ interface PagesContext {
 export type PagesRole = 'serve' | 'fetch';
 
 /**
+ * How long krg-pages has to follow the order to exit, before the agent sends SIGTERM. A hostile peer may keep the
+ * helper too busy to read the order. `fetch` needs the time to let CRIU close its connection. `serve` gets no
+ * time, because the target must not read the memory of a tree that resumes on the source.
+ */
+const EXIT_GRACE_MS: Record<PagesRole, number> = { serve: 0, fetch: 5000 };
+
+/**
  * A connection to one krg-pages process. The public fields are updated from the frames of that process.
  */
 export class PagesLink extends EventEmitter<PagesEvents> {
@@ -49,8 +57,15 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   /** Why the transfer cannot continue: krg-pages reported a fatal error, or the link was ended or closed. */
   failure: string | undefined;
 
-  private constructor(readonly link: NativeLink) {
+  /** The broker of `serve` or the guard of `fetch`. On SIGTERM, either process takes its child with it. */
+  private readonly mainProcess: StartedProcess | undefined;
+
+  private constructor(
+    readonly link: NativeLink,
+    private readonly role: PagesRole,
+  ) {
     super();
+    [this.mainProcess] = link.outerPid === undefined ? [] : identifyProcesses([link.outerPid]);
     link
       .on('frame', (frame) => this.handleFrame(frame))
       .on('close', () => {
@@ -70,7 +85,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     const kind = `pages-${role}` as const;
     const environment = { KRG_ADDRESS: nativeSockets.address(kind, id) };
     await startDaemon('krg-pages', [join(nativeDirectory, 'krg-pages'), role, id], environment);
-    return new PagesLink(await nativeSockets.open(kind, id));
+    return new PagesLink(await nativeSockets.open(kind, id), role);
   }
 
   /**
@@ -82,7 +97,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     id: string,
   ): Promise<PagesLink | undefined> {
     const link = await nativeSockets.find(`pages-${role}`, id);
-    return link && new PagesLink(link);
+    return link && new PagesLink(link, role);
   }
 
   private handleFrame({ type, payload }: Frame): void {
@@ -159,7 +174,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   }
 
   /**
-   * Tells krg-pages to exit, after success or to abort. If memory is still missing, the `fetch` side first
+   * Makes krg-pages exit, after success or to abort. If memory is still missing, the `fetch` side first
    * kills the restored processes.
    */
   end(): void {
@@ -168,6 +183,13 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     this.removeAllListeners('changed');
     this.link.send(FRAME.shutdown);
     this.link.finish();
+    const graceMs = EXIT_GRACE_MS[this.role];
+    if (graceMs === 0) this.terminate();
+    else setTimeout(() => this.terminate(), graceMs).unref();
+  }
+
+  private terminate(): void {
+    if (this.mainProcess !== undefined) killProcess(this.mainProcess, 'SIGTERM');
   }
 
   /** Closes the connection and leaves krg-pages running, for when the agent shuts down. */

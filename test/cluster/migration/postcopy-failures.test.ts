@@ -226,17 +226,22 @@ test('reports the program as killed when the target loses power', async () => {
   expect(await crashLab.findLeftovers()).toBe('');
 });
 
-test('kills the program when the page fetcher is killed, before the program can read a wrong page', async () => {
-  const window = await enterPostCopyWindow(true, 'watch');
-  await window.fixture.trigger();
-  expect(await crashLab.shell(window.target).run(`pgrep -c -f '${FETCHER}'`)).toBe('3');
-  // The newest process is the worker. The others are the broker and the guard, which kills the program if the
-  // worker dies.
-  await crashLab.shell(window.target).run(`kill -9 $(pgrep -n -f '${FETCHER}')`);
-  expect(await window.fixture.waitForExit()).toBe('status 137');
-  await window.resumeSender();
-  await expectKilled(window, /was killed: post-copy from n1 failed/);
-});
+// The oldest process is the guard, which kills the program if the worker dies. The newest is the worker.
+test.each([
+  ['is killed', 'kill -KILL $(pgrep -n'],
+  ['is terminated through its guard', 'kill -TERM $(pgrep -o'],
+])(
+  'kills the program when the page fetcher %s, before the program can read a wrong page',
+  async (_, kill) => {
+    const window = await enterPostCopyWindow(true, 'watch');
+    await window.fixture.trigger();
+    expect(await crashLab.shell(window.target).run(`pgrep -c -f '${FETCHER}'`)).toBe('3');
+    await crashLab.shell(window.target).run(`${kill} -f '${FETCHER}')`);
+    expect(await window.fixture.waitForExit()).toBe('status 137');
+    await window.resumeSender();
+    await expectKilled(window, /was killed: post-copy from n1 failed/);
+  },
+);
 
 test('restarts a job from its checkpoint when post-copy fails', async () => {
   const window = await enterPostCopyWindow(false, 'check', async (pid) => {

@@ -91,8 +91,8 @@ export function isDying({ outerPid, startTicks }: StartedProcess): boolean {
 }
 
 /** Kills a process, unless the process has exited. Use this instead of `process.kill` for an earlier listing. */
-export function killProcess(target: StartedProcess): void {
-  if (hasPid(target)) attempt(() => process.kill(target.outerPid, 'SIGKILL'));
+export function killProcess(target: StartedProcess, signal: NodeJS.Signals = 'SIGKILL'): void {
+  if (hasPid(target)) attempt(() => process.kill(target.outerPid, signal));
 }
 
 /** Whether a process group has the ID of `leader`, and no other process has taken the leader's PID. */

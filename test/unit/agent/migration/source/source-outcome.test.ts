@@ -27,6 +27,14 @@ test('completes a thaw only when the tree is no longer registered as frozen', as
   expect(forget).toHaveBeenCalledWith(tree);
 });
 
+test('ends the memory transfer before the tree resumes', async () => {
+  const steps: string[] = [];
+  const { tree, outcome } = frozenGuest(() => steps.push('resume'));
+  tree.pages = { end: () => steps.push('end') } as never;
+  await outcome.thaw(REF);
+  expect(steps).toEqual(['end', 'resume']);
+});
+
 test('leaves a tree to the in-doubt resolver if the rollback fails', async () => {
   const { tree, forget, outcome } = frozenGuest(() => {
     throw new Error('the shim does not respond');
