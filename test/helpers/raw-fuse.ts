@@ -22,6 +22,7 @@ export const FUSE = {
   mknod: 8,
   mkdir: 9,
   unlink: 10,
+  rmdir: 11,
   rename: 12,
   link: 13,
   rename2: 45,

@@ -546,13 +546,15 @@ test('rolls back the changes in a temporary directory, and restores no setuid bi
   ];
   const tree = { savepoint: 1, pid: 11 };
   createOwned('anna/job/program', 0o6755, 'code');
+  createOwned('anna/job/empty', 0o775);
   await server.exportPaths(exportOf('PATH_ONLY', '/tmp'));
   fuse.pid = tree.pid;
   try {
     expect(await create('/tmp', kept)).toBe(0);
     fs.writeFileSync(`/tmp/${kept}`, 'before');
     await server.home.request(FRAME.savepoint, encodeControl('TreeSavepoint', tree));
-    await nodeIdOf('anna/job/program');
+    for (const name of ['program', 'empty']) await nodeIdOf(`anna/job/${name}`);
+    expect(await errnoOf(FUSE.rmdir, 'anna/job', names('empty'))).toBe(0);
     expect([
       await errnoOf(FUSE.unlink, 'anna/job', names('program')),
       await setAttributes(`/tmp/${kept}`, SET_SIZE),
@@ -560,7 +562,8 @@ test('rolls back the changes in a temporary directory, and restores no setuid bi
       await create('/tmp', added),
     ]).toEqual([0, 0, 0, 0]);
     await server.home.request(FRAME.rollback, encodeControl('Rollback', { tree }));
-    expect(fs.statSync(pathOf('anna/job/program')).mode & 0o7777).toBe(0o755);
+    for (const name of ['program', 'empty'])
+      expect(fs.statSync(pathOf(`anna/job/${name}`)).mode & 0o7777).toBe(0o755);
     expect([await open(`/tmp/${kept}`, WRITE), fs.existsSync(`/tmp/${added}`)]).toEqual([0, false]);
     expect(fs.readFileSync(`/tmp/${kept}`, 'utf8')).toBe('before');
   } finally {
@@ -729,15 +732,127 @@ test('opens no existing setuid or setgid program to other users through an ACL',
   ]);
 });
 
-test('opens no program with a file capability to other users', async () => {
-  const path = 'anna/job/program';
+function createPrivilegedProgram(path: string): void {
   createOwned(path, 0o700, '');
   // A struct vfs_cap_data of revision 2, with CAP_NET_RAW.
   const capability = 'struct.pack("5I", 0x2000001, 1 << 13, 0, 0, 0)';
   const setCapability = `import os, struct, sys; os.setxattr(sys.argv[1], "security.capability", ${capability})`;
   execFileSync(PYTHON, ['-c', setCapability, pathOf(path)]);
+}
+
+test('opens no program with a file capability to other users', async () => {
+  const path = 'anna/job/program';
+  createPrivilegedProgram(path);
   expect([await setAttributes(path, SET_MODE, 0o777), await setOpenAcl(path)]).toEqual([EPERM, EOPNOTSUPP]);
   expect(fs.statSync(pathOf(path)).mode & 0o7777).toBe(0o700);
+});
+
+describe('a file that the node swaps for a newly created file', () => {
+  const [removed, swapped] = ['anna/job/removed', 'anna/job/swapped'];
+  const tree = { savepoint: 1, pid: 11 };
+
+  /** Sends `request`, and runs `swap` while the server is stopped after its first call of `syscall`. */
+  async function swapAfter(
+    syscall: string,
+    request: () => Promise<unknown>,
+    swap: (pid: string) => unknown,
+  ): Promise<void> {
+    const pids = server.home.pids().filter((pid) => !isBroker(pid));
+    const stop = ['-e', `trace=${syscall}`, '-e', `inject=${syscall}:signal=STOP:when=1`];
+    const strace = spawn('strace', ['-f', ...stop, '-p', pids.join()]);
+    const exited = once(strace, 'exit');
+    let trace = '';
+    strace.stderr.on('data', (chunk: Buffer) => (trace += chunk.toString()));
+    const awaitTrace = (text: string): Promise<string> =>
+      eventually(
+        () => Promise.resolve(trace),
+        (current) => current.includes(text),
+      );
+    let reply: Promise<unknown>;
+    try {
+      for (const pid of pids) await awaitTrace(`Process ${pid} attached`);
+      reply = request();
+      await awaitTrace('stopped by SIGSTOP');
+      await swap(pids[0]!);
+    } finally {
+      strace.kill();
+      await exited;
+      for (const pid of pids) process.kill(Number(pid), 'SIGCONT');
+    }
+    await reply;
+  }
+
+  /** Returns the mode, the group and the names of the extended attributes of an open file. */
+  function accessOf(fd: number): string {
+    const script = 'import os; file = os.stat(3); print(oct(file.st_mode), file.st_gid, os.listxattr(3))';
+    return execFileSync(PYTHON, ['-c', script], {
+      stdio: ['ignore', 'pipe', 'inherit', fd],
+      encoding: 'utf8',
+    });
+  }
+
+  test.each([
+    [
+      'the mode of a program with a file capability',
+      () => {
+        createOwned(removed, 0o777, 'code');
+        fs.chownSync(pathOf(removed), UID, UID + 1); // a successful chown would drop the capability
+        createPrivilegedProgram(swapped);
+      },
+    ],
+    [
+      'the group of a group-writable directory',
+      () => {
+        createOwned(removed, 0o755);
+        createOwned(swapped, 0o775);
+        fs.chownSync(pathOf(swapped), UID, UID + 1);
+      },
+    ],
+    [
+      'the ACL of a directory',
+      () => {
+        for (const path of [removed, swapped]) createOwned(path, 0o700);
+        const setAcl = 'import os, sys; os.setxattr(sys.argv[1], "system.posix_acl_default", os.read(0, 99))';
+        execFileSync(PYTHON, ['-c', setAcl, pathOf(removed)], { input: OPEN_ACL });
+      },
+    ],
+  ])('a rollback does not change %s', async (_, createFiles) => {
+    createFiles();
+    const isDirectory = fs.statSync(pathOf(removed)).isDirectory();
+    await using file = await fs.promises.open(pathOf(swapped));
+    const before = accessOf(file.fd);
+    fuse.pid = tree.pid;
+    await server.home.request(FRAME.savepoint, encodeControl('TreeSavepoint', tree));
+    await nodeIdOf(removed);
+    expect(await errnoOf(isDirectory ? FUSE.rmdir : FUSE.unlink, 'anna/job', names('removed'))).toBe(0);
+    await swapAfter(
+      isDirectory ? 'mkdirat' : 'copy_file_range',
+      () => server.home.request(FRAME.rollback, encodeControl('Rollback', { tree })),
+      () => fs.renameSync(pathOf(swapped), fs.globSync(pathOf('anna/job/.krg-undo-*/*'))[0]!),
+    );
+    expect(accessOf(file.fd)).toBe(before);
+  });
+
+  test('a creation in /tmp does not change the mode of a program with a file capability', async () => {
+    const name = `${basename(scratch.path)}-new`;
+    createPrivilegedProgram(swapped);
+    await server.exportPaths(exportOf('PATH_ONLY', '/tmp'));
+    const temp = await nodeIdOf('/tmp');
+    const body = Buffer.concat([encodeUint32s(WRITE, 0o577, 0, 0), names(name)]);
+    // The broker mounts each entry of /tmp in the view, and would do so for a concurrent rename too.
+    const replaceMount = async (pid: string): Promise<void> => {
+      const readMounts = (): Promise<string> => fs.promises.readFile(`/proc/${pid}/mountinfo`, 'utf8');
+      await eventually(readMounts, (mounts) => mounts.includes(name));
+      const paths = [pathOf(swapped), `/tmp/${name}`].map((path) => `/proc/view${path}`);
+      execFileSync('nsenter', ['--mount', '--target', pid, 'mount', '-nc', '--bind', ...paths]);
+    };
+    try {
+      await swapAfter('sendto', () => fuse.request(FUSE.create, temp, body), replaceMount);
+      expect(fs.statSync(pathOf(swapped)).mode & 0o7777).toBe(0o700);
+    } finally {
+      fs.rmSync(`/tmp/${name}`, { force: true });
+    }
+  });
 });
 
 test('lets no other user write a directory, where that user could create symbolic links', async () => {

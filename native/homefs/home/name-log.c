@@ -351,14 +351,17 @@ static bool copy_back(int removed, int directory, const char *name, size_t size)
     return count == 0;
 }
 
-/* Copies the ACL `name` from `original` to `copy`. If `original` has no such ACL, removes the inherited ACL.
+/*
+ * Copies the ACL `name` from `original` to `copy`. If `original` has no such ACL, removes the inherited ACL.
  */
 static bool copy_acl(int original, int copy, const char *name) {
     char acl[XATTR_SIZE_MAX];
     ssize_t size = getxattr(proc_path(original), name, acl, sizeof acl);
-    if (size >= 0) return setxattr(proc_path(copy), name, acl, (size_t)size, 0) == 0;
+    if (size >= 0)
+        return may_change_attribute(copy, name) && setxattr(proc_path(copy), name, acl, (size_t)size, 0) == 0;
     if (errno != ENODATA && errno != EOPNOTSUPP) return false;
-    return removexattr(proc_path(copy), name) == 0 || errno == ENODATA || errno == EOPNOTSUPP;
+    if (getxattr(proc_path(copy), name, NULL, 0) < 0) return errno == ENODATA || errno == EOPNOTSUPP;
+    return may_change_attribute(copy, name) && removexattr(proc_path(copy), name) == 0;
 }
 
 /*
@@ -376,17 +379,23 @@ static mode_t copy_access(int original, int copy, mode_t mode, bool has_same_gro
 }
 
 /*
- * A remote node that is not fenced can put another file under the name at any time. The mode is therefore
- * limited according to the file that actually gets the mode.
+ * Gives `copy` the owner, mode, ACLs and timestamps of the file `removed`, whose status is `file`. A remote
+ * node that is not fenced can replace the copy before the server opens it. `copy` therefore gets only the
+ * changes that a request could make too (exports.h).
  */
-static bool restore_mode(int removed, int directory, const char *name, mode_t mode, bool has_same_group) {
-    struct stat copy;
-    int fd = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    bool done = fd >= 0 && fstat(fd, &copy) == 0 && !S_ISLNK(copy.st_mode);
-    if (done) mode = copy_access(removed, fd, mode, has_same_group) & 07777;
-    done = done && chmod(proc_path(fd), permitted_mode(mode, S_ISDIR(copy.st_mode))) == 0;
-    if (fd >= 0) close(fd);
-    return done;
+static bool copy_attributes(int removed, int copy, const struct stat *file) {
+    struct stat found;
+    const bool is_directory = S_ISDIR(file->st_mode);
+    if (fstat(copy, &found) != 0 || (found.st_mode & S_IFMT) != (file->st_mode & S_IFMT) ||
+        !may_change_mode(copy) || (is_directory && !may_change_group(copy, file->st_gid)))
+        return false;
+    bool owned = fchownat(copy, "", file->st_uid, file->st_gid, AT_EMPTY_PATH) == 0;
+    /* The user may be a member of the group of another user's file. */
+    bool has_group = owned || fchownat(copy, "", (uid_t)-1, file->st_gid, AT_EMPTY_PATH) == 0;
+    utimensat(copy, "", (struct timespec[]){file->st_atim, file->st_mtim}, AT_EMPTY_PATH);
+    if (S_ISLNK(file->st_mode)) return true;
+    mode_t mode = copy_access(removed, copy, file->st_mode & (S_IFMT | (owned ? 07777 : 0777)), has_group);
+    return chmod(proc_path(copy), permitted_mode(mode & 07777, is_directory)) == 0;
 }
 
 /* Recreates a removed file under a new name, with its contents, owner, mode, ACLs and timestamps. */
@@ -399,20 +408,17 @@ static bool make_copy(int removed, int directory, const char *name, const struct
         done = readlinkat(removed, "", target, sizeof target - 1) > 0 &&
                create_symlink_at(target, directory, name) == 0;
     if (S_ISREG(file->st_mode)) done = copy_back(removed, directory, name, (size_t)file->st_size);
-    if (!done) return false;
-    bool owned = fchownat(directory, name, file->st_uid, file->st_gid, AT_SYMLINK_NOFOLLOW) == 0;
-    /* The user may be a member of the group of another user's file. */
-    bool has_group = owned || fchownat(directory, name, (uid_t)-1, file->st_gid, AT_SYMLINK_NOFOLLOW) == 0;
-    const mode_t mode = file->st_mode & (S_IFMT | (owned ? 07777 : 0777));
-    if (!S_ISLNK(mode)) done = restore_mode(removed, directory, name, mode, has_group);
-    utimensat(directory, name, (struct timespec[]){file->st_atim, file->st_mtim}, AT_SYMLINK_NOFOLLOW);
+    int copy = done ? openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1;
+    if (copy < 0) return false;
+    done = copy_attributes(removed, copy, file);
+    close(copy);
     return done;
 }
 
 /*
- * Recreates a removed file under `name`. A server that runs as root changes the copy's owner by name, and
- * must be sure that the name still refers to the copy. The copy is therefore built in a private directory and
- * then renamed into place.
+ * Recreates a removed file under `name`. A server that runs as root opens the copy by name to change its
+ * owner, and must be sure that the name still refers to the copy. The copy is therefore built in a private
+ * directory and then renamed into place.
  */
 static bool recreate_file(int removed, int directory, const char *name, const struct stat *file) {
     struct stat stage_stat;

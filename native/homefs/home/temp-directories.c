@@ -80,7 +80,8 @@ int create_file_at(int directory, const char *name, int flags, mode_t mode) {
     bool is_new = create_node_at(directory, name, S_IFREG | open_mode, 0) == 0;
     if (!is_new && (errno != EEXIST || (flags & O_EXCL) != 0)) return -1;
     int file = openat(directory, name, flags & ~(O_CREAT | O_EXCL));
-    if (file >= 0 && is_new && mode != open_mode) chmod(proc_path(file), mode);
+    /* A concurrent request can put another file under the name before the open. */
+    if (file >= 0 && is_new && mode != open_mode && may_change_mode(file)) chmod(proc_path(file), mode);
     return file;
 }
 
