@@ -7,14 +7,16 @@
 
 #include "lib/byte-queue.h"
 #include "lib/errors.h"
+#include "precopy/pagemap-reader.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 
 enum { MAX_NAME = 64 };
 
-static uint64_t count_pages(struct hashes *hashes) {
+static void index_pages(struct hashes *hashes) {
     uint64_t count = 0;
     hashes->first_index = malloc((hashes->pages.count + 1) * sizeof *hashes->first_index);
     if (hashes->first_index == NULL) kill_self();
@@ -22,21 +24,26 @@ static uint64_t count_pages(struct hashes *hashes) {
         hashes->first_index[i] = count;
         count += (hashes->pages.entries[i].end - hashes->pages.entries[i].start) / KRG_PAGE_BYTES;
     }
-    return count;
+}
+
+static bool read_values(struct hashes *hashes, FILE *file, uint64_t count) {
+    hashes->values = malloc((count + 1) * sizeof *hashes->values);
+    if (hashes->values == NULL) kill_self();
+    return fread(hashes->key, sizeof hashes->key, 1, file) == 1 &&
+           fread(hashes->values, sizeof *hashes->values, count, file) == count;
 }
 
 static bool read_all(struct hashes *hashes, int dir_fd, int dir_number, uint32_t pid) {
     char name[MAX_NAME];
+    struct stat status;
     snprintf(name, sizeof name, "%d/hashes-%u", dir_number, pid);
     FILE *file = open_file(dir_fd, name, "r");
     if (file == NULL) return false;
     snprintf(name, sizeof name, "%d/pagemap-%u.img", dir_number, pid);
-    bool ok = pagemap_read(&hashes->pages, dir_fd, name);
-    uint64_t count = count_pages(hashes);
-    hashes->values = malloc((count + 1) * sizeof *hashes->values);
-    if (hashes->values == NULL) kill_self();
-    ok = ok && fread(hashes->key, sizeof hashes->key, 1, file) == 1 &&
-         fread(hashes->values, sizeof *hashes->values, count + 1, file) == count;
+    bool ok = fstat(fileno(file), &status) == 0 && (uint64_t)status.st_size >= sizeof hashes->key;
+    uint64_t count = ok ? ((uint64_t)status.st_size - sizeof hashes->key) / sizeof *hashes->values : 0;
+    ok = ok && read_pagemap_in_child(&hashes->pages, dir_fd, name, count) && read_values(hashes, file, count);
+    if (ok) index_pages(hashes);
     fclose(file);
     return ok;
 }

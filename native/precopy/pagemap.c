@@ -78,18 +78,15 @@ static int read_message(FILE *file, uint64_t fields[FIELDS]) {
     return 1;
 }
 
-/* A user's CRIU writes the images, and hashes.c computes the size and the indexes of its table from them. */
-static bool can_append(const struct pagemap *pagemap, uint64_t start, uint64_t pages) {
+bool pagemap_can_append(const struct pagemap *pagemap, uint64_t start, uint64_t pages) {
     return start % KRG_PAGE_BYTES == 0 && pages <= (UINT64_MAX - start) / KRG_PAGE_BYTES &&
            (pagemap->count == 0 || pagemap->entries[pagemap->count - 1].end <= start);
 }
 
-bool pagemap_read(struct pagemap *pagemap, int dir_fd, const char *name) {
+bool pagemap_parse(struct pagemap *pagemap, FILE *file) {
     uint32_t magic[2];
     uint64_t fields[FIELDS] = {0};
     int found = -1;
-    FILE *file = open_file(dir_fd, name, "r");
-    if (file == NULL) return false;
     if (fread(magic, sizeof magic, 1, file) == 1 && memcmp(magic, MAGIC, sizeof MAGIC) == 0)
         found = read_message(file, fields);
     pagemap->pages_id = (uint32_t)fields[HEAD_PAGES_ID];
@@ -97,11 +94,18 @@ bool pagemap_read(struct pagemap *pagemap, int dir_fd, const char *name) {
         uint64_t pages = fields[ENTRY_PAGES] != 0 ? fields[ENTRY_PAGES] : fields[ENTRY_PAGES_OLD];
         unsigned flags = fields[ENTRY_FLAGS] != 0 ? (unsigned)fields[ENTRY_FLAGS] : PAGES_HERE;
         if (fields[ENTRY_IN_PARENT] != 0) flags = PAGES_IN_PARENT;
-        if (!can_append(pagemap, fields[ENTRY_START], pages)) found = -1;
+        if (!pagemap_can_append(pagemap, fields[ENTRY_START], pages)) found = -1;
         else pagemap_add(pagemap, fields[ENTRY_START], fields[ENTRY_START] + pages * KRG_PAGE_BYTES, flags);
     }
+    return found == 0;
+}
+
+bool pagemap_read(struct pagemap *pagemap, int dir_fd, const char *name) {
+    FILE *file = open_file(dir_fd, name, "r");
+    if (file == NULL) return false;
+    bool ok = pagemap_parse(pagemap, file);
     fclose(file);
-    return found == 0 || fail("%s is not a CRIU pagemap image", name);
+    return ok || fail("%s is not a CRIU pagemap image", name);
 }
 
 static unsigned char *write_varint_field(unsigned char *at, unsigned field, uint64_t value) {

@@ -28,10 +28,16 @@ struct pagemap {
  */
 void pagemap_add(struct pagemap *pagemap, uint64_t start, uint64_t end, unsigned flags);
 
-/*
- * Appends the entries of the image `name` in `dir_fd` to `pagemap`. Returns false on error, with the reason
- * in failure(). Entries that overlap, descend, wrap around or start inside a page are an error.
+/* Whether a range of `pages` pages follows all existing ranges, starts at a page, and does not wrap around.
  */
+bool pagemap_can_append(const struct pagemap *pagemap, uint64_t start, uint64_t pages);
+
+/*
+ * Appends the entries of an image to `pagemap`. Returns false if the image is malformed, or if an entry fails
+ * pagemap_can_append(). A user's CRIU writes the images, so only a confined process may call this function.
+ */
+bool pagemap_parse(struct pagemap *pagemap, FILE *file);
+/* Calls pagemap_parse() for `name` in `dir_fd`. Returns false on error, with the reason in failure(). */
 bool pagemap_read(struct pagemap *pagemap, int dir_fd, const char *name);
 /* Writes the image `name` in `dir_fd`. Returns false on error, with the reason in failure(). */
 bool pagemap_write(const struct pagemap *pagemap, int dir_fd, const char *name);

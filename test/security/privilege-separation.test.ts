@@ -4,9 +4,11 @@ import { execFile, execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   chmodSync,
+  closeSync,
   copyFileSync,
   existsSync,
   mkdirSync,
+  openSync,
   readFileSync,
   readdirSync,
   readlinkSync,
@@ -17,6 +19,7 @@ import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { PrecopyHelper } from '../../agent/platform/criu/precopy-helper';
+import { attempt } from '../../agent/platform/linux/proc/proc';
 import { decodeControl, encodeControl } from '../../agent/platform/wire/control';
 import { encodeDeputyPlan } from '../../agent/platform/native/deputy-plan';
 import { restartArguments } from '../../agent/platform/native/restart-arguments';
@@ -135,6 +138,37 @@ describe('krg-precopy', () => {
     expect(precopy.complete({ allowSeparateBase: false })).rejects.toThrow(
       'before the processes are frozen',
     ));
+});
+
+test("krg-precopy parses the previous checkpoint's page map in a confined process", async () => {
+  const directory = join(scratch.path, 'incremental');
+  const pagemap = join(directory, '1/pagemap-7.img');
+  mkdirSync(join(directory, '1'), { recursive: true });
+  writeFileSync(join(directory, '1/hashes-7'), Buffer.alloc(4096 + 16)); // the key and one hash
+  execFileSync('mkfifo', [pagemap]); // keeps the parser waiting
+  const writer = openSync(pagemap, 'r+');
+  const starting = PrecopyHelper.start(
+    { nativeDirectory: NATIVE_DIRECTORY },
+    [{ pid: 7, outerPid: process.pid, startTicks: 0, uid: 0 }],
+    { directory, skipFile: join(directory, 'skip'), previousCheckpoint: 1 },
+  );
+  const filesOf = (pid: string): string[] =>
+    attempt(() => readdirSync(`/proc/${pid}/fd`).map((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`))) ?? [];
+  const findReaders = async (): Promise<string[]> => {
+    const { stdout } = await promisify(execFile)('pgrep', ['-f', `krg-precopy ${directory} `]).catch(() => ({
+      stdout: '',
+    }));
+    return stdout.split('\n').filter((pid) => filesOf(pid).includes(pagemap));
+  };
+  try {
+    const isConfined = (pid: string): boolean => statusOf(Number(pid))['Seccomp'] === FILTERED.Seccomp;
+    const [pid = ''] = await eventually(findReaders, (pids) => pids.length === 1 && pids.every(isConfined));
+    expect(statusOf(Number(pid))).toMatchObject(RELAY_STATUS);
+    expect(filesOf(pid).sort()).toEqual([pagemap, expect.stringMatching(/^pipe:/)]);
+  } finally {
+    closeSync(writer);
+    await (await starting).stop();
+  }
 });
 
 function restartAsRoot(images: string, command: readonly string[], cgroup?: string): Promise<unknown> {
