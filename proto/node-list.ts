@@ -34,14 +34,17 @@ export interface NodeWithAddress {
   readonly admission?: string;
 }
 
+/** Returns whether the node is neither an untrusted node nor a rootless agent. */
+export function isTrustedNode({ untrusted, admission }: NodeWithAddress): boolean {
+  return untrusted !== true && admission !== 'tasks';
+}
+
 /**
  * Finds the only trusted node with this address. An untrusted node or a rootless agent chooses its own address,
  * and could otherwise receive the commands that a user means for another node.
  */
 export function findByAddress<T extends NodeWithAddress>(text: string, nodes: readonly T[]): T | undefined {
-  const found = nodes.filter(
-    ({ address, untrusted, admission }) => address === text && untrusted !== true && admission !== 'tasks',
-  );
+  const found = nodes.filter((node) => node.address === text && isTrustedNode(node));
   return found.length === 1 ? found[0] : undefined;
 }
 

@@ -211,6 +211,21 @@ export const CLUSTER_REFUSALS = {
     summary: 'Another member has the same name.',
     remedy: 'Choose another name with `--name`, or remove that node with `krgadm nodes del`.',
   },
+  'node-name-confusable': {
+    kind: 'bad-input',
+    message: ({ name, node, address }: { name: string; node: string; address: string }) =>
+      `cannot join as ${name}: users could confuse this machine with node ${node} (${address}), and one of the two is not a trusted node`,
+    summary:
+      "The name of an untrusted node or rootless agent would differ from another member's name or address only in case or domain.",
+    remedy: 'Choose another name with `--name`, or remove that node with `krgadm nodes del`.',
+  },
+  'node-name-reserved': {
+    kind: 'bad-input',
+    message: ({ name }: { name: string }) =>
+      `an untrusted node or rootless agent cannot join as ${name}, because users mean their own machine or a keyword by that name`,
+    summary: 'The name is a loopback name such as `localhost`, or a keyword such as `Home`.',
+    remedy: 'Choose another name with `--name`.',
+  },
   'node-address-in-use': {
     kind: 'bad-input',
     message: ({ address, port, node }: { address: string; port: number; node: string }) =>

@@ -17,6 +17,7 @@ import { accountNameOf } from '../../platform/linux/user-names';
 import { signRemoval, type SignedRemoval } from '../rpc/roster-entries';
 import type { Roster } from '../rpc/roster';
 import { chooseNodeId } from './node-ids';
+import { checkNameIsUnambiguous } from './node-names';
 import { isRenewalSignedBy } from './renewal-signature';
 import type { JoinClaim } from './token-format';
 
@@ -149,7 +150,7 @@ export class Authority {
     if (existing !== undefined && claim.previousId === undefined)
       return ok(this.joinReply(existing.id, existing.certPem));
     const kind = this.tokens.kindOf(tokenId, now.getTime());
-    const claimRefusal = checkTokenKind(claim, kind.owner) ?? this.checkClaim(claim);
+    const claimRefusal = checkTokenKind(claim, kind.owner) ?? this.checkClaim(claim, kind);
     if (claimRefusal !== undefined) return claimRefusal;
     const holder = this.chooseHolder(claim, now);
     if (holder === undefined) return refuse('node-ids-exhausted', { max: maxNodes() });
@@ -185,12 +186,16 @@ export class Authority {
     return chooseNodeId(usage, now.getTime());
   }
 
-  private checkClaim(claim: AdmissionClaim): Result<never> | undefined {
+  private checkClaim(claim: AdmissionClaim, kind: MemberKind): Result<never> | undefined {
     const obstacle = validateClaim(claim);
     if (obstacle !== undefined) return obstacle;
     const { name, address, port } = claim;
     const members = this.agent.peers.members.filter(({ id }) => id !== claim.previousId);
     if (members.some((node) => node.name === name)) return refuse('node-name-in-use', { name });
+    // A rebooted machine may keep its name, even if a trusted node has announced a similar address since.
+    const keepsName = this.roster.nodes.some((node) => node.id === claim.previousId && node.name === name);
+    const ambiguity = keepsName ? undefined : checkNameIsUnambiguous({ ...kind, name, address }, members);
+    if (ambiguity !== undefined) return ambiguity;
     const addressOwner = members.find(
       (node) => node.address === address && node.port === port && this.holdsAddress(node),
     );

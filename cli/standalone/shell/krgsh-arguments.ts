@@ -4,6 +4,7 @@
 import { ok, refuse, type Refused, type Result } from '../../../proto/errors';
 import {
   findByAddress,
+  isTrustedNode,
   type NodeWithAddress,
   parseNode,
   parseNodeList,
@@ -173,10 +174,12 @@ function skipSshOption(arg: string, args: string[]): Refused | undefined {
 }
 
 // Handles -p, which is ambiguous. In ssh, -p takes a port number, which the node follows. In krgsh, -p takes
-// no value and prefixes the output with node names.
+// no value and prefixes the output with node names. If both readings are possible, only a trusted node can select
+// that of ssh, because an untrusted node could name itself after a command.
 function takePrefix(args: string[], parsed: ParsedOptions, nodes: readonly AddressedNode[]): void {
   const [first = '', second = ''] = args;
-  if (/^\d+$/.test(first) && (isNodes(second, nodes) || !isNodes(first, nodes))) args.shift();
+  if (/^\d+$/.test(first) && (isNodes(second, nodes.filter(isTrustedNode)) || !isNodes(first, nodes)))
+    args.shift();
   else parsed.isPrefixed = true;
 }
 

@@ -1,7 +1,7 @@
 // Tests how the cluster's certificate authority admits machines. No node ID ever has two holders, even
 // across restarts and data loss, and a single-use token admits only one machine.
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { RootAgentContext } from '../../../../../agent/root-context';
@@ -11,7 +11,7 @@ import {
   issueNodeCertificate,
   createSigningRequest,
 } from '../../../../../agent/cluster/rpc/certificates';
-import { isValidOwner } from '../../../../../agent/cluster/rpc/member-names';
+import { isValidOwner, type MemberKind } from '../../../../../agent/cluster/rpc/member-names';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
 import { signRenewal } from '../../../../../agent/cluster/membership/renewal-signature';
 import { parseToken } from '../../../../../agent/cluster/membership/token-format';
@@ -78,8 +78,9 @@ const admitMachine = async (
   token: string,
   machine: number,
   overrides: object = {},
+  time = now,
 ): Promise<number | string> => {
-  const admitted = await authority.admit(token, { ...claim(machine), ...overrides }, now);
+  const admitted = await authority.admit(token, { ...claim(machine), ...overrides }, time);
   return admitted.ok ? (admitted.value.id ?? 0) : formatRefusal(admitted.error);
 };
 
@@ -134,6 +135,71 @@ test.each([
   const token = createToken(authority, 1);
   expect(await admitMachine(authority, token, 0, overrides)).toMatch(expectedMessage);
   expect(await admitMachine(authority, token, 1)).toBe(2);
+});
+
+describe('names that users could mean for another node', () => {
+  const KINDS = {
+    trusted: {},
+    untrusted: { isUntrusted: true },
+    rootless: { owner: { uid: 1000, gid: 100, userName: 'alice', groupName: 'users' } },
+  };
+  type Kind = keyof typeof KINDS;
+
+  function joinAs(kind: Kind, machine: number, overrides: object, time = now): Promise<number | string> {
+    const { owner, isUntrusted }: MemberKind = KINDS[kind];
+    const { authority } = startAuthority();
+    const created = authority.tokens.create(1, 0, now.getTime(), owner, isUntrusted);
+    const token = parseToken(created.ok ? created.value : '')?.id ?? '';
+    return admitMachine(authority, token, machine, { isRootless: owner !== undefined, ...overrides }, time);
+  }
+
+  test.each(['localhost', 'LocalHost.localdomain', 'a.localhost', 'localhost6', 'ip6-loopback', 'Home'])(
+    'keeps %s from untrusted nodes and rootless agents',
+    async (name) => {
+      for (const kind of ['untrusted', 'rootless'] as const)
+        expect(await joinAs(kind, 0, { name })).toMatch(refusalText('node-name-reserved', name));
+    },
+  );
+
+  test.each<[Kind, string, Kind, string]>([
+    ['untrusted', 'N3', 'trusted', 'n3'],
+    ['untrusted', 'n3.lab', 'trusted', 'n3'],
+    ['untrusted', 'n3.', 'trusted', 'n3'],
+    ['untrusted', 'n3', 'trusted', 'n3.lab'],
+    ['untrusted', 'n3.local', 'trusted', 'n3.lab'],
+    ['untrusted', 'gpu.example', 'trusted', 'n3'], // the member's address
+    ['rootless', 'gpu', 'trusted', 'n3'],
+    ['untrusted', 'PC', 'untrusted', 'pc.room1'],
+    ['untrusted', 'laptop.lab', 'rootless', 'laptop'],
+    ['trusted', 'n3', 'untrusted', 'n3.lab'],
+  ])('refuses the %s member %s beside the %s member %s', async (kind, name, otherKind, otherName) => {
+    expect(await joinAs(otherKind, 0, { name: otherName, address: 'gpu.example' })).toBe(2);
+    expect(await joinAs(kind, 1, { name })).toMatch(refusalText('node-name-confusable', name, otherName));
+  });
+
+  test.each<[Kind, string, Kind, string]>([
+    ['trusted', 'n3.a.example', 'trusted', 'n3.b.example'],
+    ['trusted', 'localhost', 'trusted', 'n3'],
+    ['untrusted', 'n30', 'trusted', 'n3'],
+    ['untrusted', '10.lab', 'trusted', 'n3'], // an IP address has no short form
+    ['untrusted', 'pc.room1', 'untrusted', 'pc.room2'],
+    ['rootless', 'laptop.alice', 'rootless', 'laptop.bob'],
+  ])('admits the %s member %s beside the %s member %s', async (kind, name, otherKind, otherName) => {
+    expect(await joinAs(otherKind, 0, { name: otherName })).toBe(2);
+    expect(await joinAs(kind, 1, { name })).toBe(3);
+  });
+
+  test('lets a rebooted machine keep its name, but not change to a confusable name', async () => {
+    expect(await joinAs('untrusted', 0, { name: 'pc' })).toBe(2);
+    // The CA now refuses this pair, which an earlier version or a change of address can have created.
+    const ca = { certPem: caPem, keyPem: readFileSync(join(directory, 'key.pem'), 'utf8') };
+    const node = { nodeId: 3, nodeName: 'n3', address: 'pc.example', port: 7700 };
+    startAuthority().roster.addCertificate((await issueNodeCertificate(ca, node, now)).certPem);
+    const rejoin = (name: string): Promise<number | string> =>
+      joinAs('untrusted', 1, { name, previousId: 2 }, new Date(now.getTime() + 1000));
+    expect(await rejoin('N3')).toMatch(refusalText('node-name-confusable', 'N3', 'n3'));
+    expect(await rejoin('pc')).toBe(2);
+  });
 });
 
 test("certifies an owner's names up to the length that a token allows", async () => {
