@@ -139,9 +139,9 @@ import { IncomingMigrations } from './migration/target/incoming-migrations';
 import { USAGE_REPORT_INTERVAL_MS, TaskHost } from './migration/tasks/task-host';
 import { TaskMemoryQuota } from './migration/tasks/task-memory';
 import {
+  authorizeTaskUser,
   buildRunAsCommand,
   readTaskCredentials,
-  whyTaskUserRefused,
 } from './migration/tasks/task-credentials';
 import { ClusterProcfs } from './api/procfs/cluster-procfs';
 import { SmoothedUsage } from './scheduling/balancing/smoothed-usage';
@@ -252,7 +252,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   const taskMemory = new TaskMemoryQuota();
   const taskHost = new TaskHost(
     {
-      checkUser: (start) => whyTaskUserRefused(node, start),
+      authorizeUser: (start) => authorizeTaskUser(node, start),
       admit: (start) => balancer.admitTask(start),
       recordArrival: (pid, isHere) => balancer.onArrivalFinished(pid, isHere),
     },

@@ -626,12 +626,12 @@ describe('the quota of tasks', () => {
   test('starts one runner per turn of the event loop, although many tasks have waited for one check', async () => {
     let turn = 0;
     const turns: number[] = [];
-    const check = Promise.resolve(undefined);
+    const check = Promise.resolve({ ok: true, value: { uid: 7 } });
     const checkAdmission = (): object => (
       turns.push(turn),
       { kind: 'failed', message: 'no runner is needed' }
     );
-    const environment = { checkUser: () => check, checkAdmission };
+    const environment = { authorizeUser: () => check, checkAdmission };
     times(5, () =>
       new HostedTask({} as never, () => true, environment as never).receive({
         kind: 'prepare',

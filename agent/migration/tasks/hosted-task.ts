@@ -7,7 +7,7 @@ import { Readable } from 'node:stream';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import { isDelta } from '../../../task/delta';
 import { TaskRunner } from '../../../task/runner';
-import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
+import { refuse, type Refusal, type Result, type TaskStart__Output } from '../../../proto';
 import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import { Throttle } from '../../platform/daemon/throttle';
 import { attempt } from '../../platform/linux/proc/proc';
@@ -54,7 +54,8 @@ export interface TaskUsage {
 export interface TaskEnvironment {
   /** Undefined under a rootless agent, whose tasks run with the agent's own credentials. */
   readonly runAsCommand: RunAsCommand | undefined;
-  readonly checkUser: ((start: TaskStart__Output) => Promise<Refusal | undefined>) | undefined;
+  /** Returns the task with its credentials on this node, or a refusal. Undefined under a rootless agent. */
+  readonly authorizeUser: ((start: TaskStart__Output) => Promise<Result<TaskStart__Output>>) | undefined;
   /** Returns a refusal if this node does not accept the task. */
   checkAdmission(start: TaskStart__Output): Refusal | undefined;
   /** Called when the task has started to run. */
@@ -152,13 +153,15 @@ export class HostedTask {
     if (start === undefined || this.isPreparing)
       return void this.sendRefusal(refuse('invalid-task-start').error);
     this.isPreparing = true;
-    const { checkUser } = this.environment;
-    if (checkUser === undefined) return this.admit(start, undefined);
-    checkUser(start)
-      .then(async (denial) => {
+    const { authorizeUser } = this.environment;
+    if (authorizeUser === undefined) return this.admit(start, undefined);
+    authorizeUser(start)
+      .then(async (authorized) => {
         // Many tasks can wait for one check, and the start of each runner blocks the agent.
-        if (denial === undefined && !this.isClosed) await awaitUserTurn(start.uid);
-        if (!this.isClosed) this.admit(start, denial);
+        if (authorized.ok && !this.isClosed) await awaitUserTurn(start.uid);
+        if (this.isClosed) return;
+        if (authorized.ok) this.admit(authorized.value, undefined);
+        else this.admit(start, authorized.error);
       })
       .catch((error: unknown) => this.sendRefusal(failure('cannot start the task', error)));
   }

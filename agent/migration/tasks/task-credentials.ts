@@ -13,7 +13,6 @@ import {
   type TaskStart__Output,
 } from '../../../proto';
 import { decodeSets } from '../../../proto/capability-cgroup';
-import { refusal } from '../../../proto/errors';
 import { UNKNOWN_USER_NAME, whyOtherAccount } from '../../platform/linux/user-names';
 import { lookUpAccount, whyAccountRefused } from '../../platform/native/account-check';
 import type { Cgroups } from '../../platform/linux/cgroups';
@@ -99,36 +98,46 @@ export function groupsOf(start: TaskIdentity): number[] {
   return [start.gid, gids.real, gids.effective, gids.saved, ...groups];
 }
 
-/** Returns why this node must not run a task from another node for the task's user, or undefined if it may. */
-export async function whyTaskUserRefused(
+/**
+ * Checks that this node may run a task for the task's user. Returns the task with the credentials that the task
+ * gets on this node, or a refusal.
+ */
+export async function authorizeTaskUser(
   agent: Parameters<typeof whyAccountRefused>[0],
   start: TaskStart__Output,
-): Promise<Refusal | undefined> {
+): Promise<Result<TaskStart__Output>> {
   const { pid, uid, gid, userName, groupNames } = start;
-  if (homeOf(pid) === agent.config.node.id) return undefined;
+  if (homeOf(pid) === agent.config.node.id) return ok(start);
   if ((await whyOtherAccount(uid, userName)) !== undefined)
-    return refusal('task-uid-mismatch', {
+    return refuse('task-uid-mismatch', {
       uid,
       homeName: userName === UNKNOWN_USER_NAME ? 'unassigned' : userName,
     });
-  const accountReason =
-    (await whyAccountRefused(agent, { uid, gid, groups: groupsOf(start) }, groupNames)) ??
-    (await whyOwnerLacksAccount(agent, start));
+  const accountReason = await whyAccountRefused(agent, { uid, gid, groups: groupsOf(start) }, groupNames);
+  if (accountReason !== undefined) return refused(accountReason);
+  const authorized = start.credentials.length > 0 ? ok(start) : await withOwnerCredentials(agent, start);
+  if (!authorized.ok) return authorized;
   const realTimeReason = mustRunIdle(agent.config, pid) ? whyTaskNotIdle(start) : undefined;
-  return accountReason ?? realTimeReason ?? claimUid(agent.config, uid, userName);
+  const reason = realTimeReason ?? (await claimUid(agent.config, uid, userName));
+  return reason === undefined ? authorized : refused(reason);
 }
 
+// Gives a rootless agent's task the groups of the owner's account on this node, as a login would. Without those
+// groups, the task could open a file that denies access to one of the groups.
+//
 // A root agent checks its users' accounts before it sends their tasks, so a node without accounts can rely on
 // the home node. A rootless agent checks nothing, and its certificate may outlast the owner's account or group.
-async function whyOwnerLacksAccount(
+async function withOwnerCredentials(
   { config, nativeDirectory }: Parameters<typeof whyAccountRefused>[0],
-  { uid, gid, userName, credentials }: TaskStart__Output,
-): Promise<Refusal | undefined> {
-  if (credentials.length > 0) return undefined;
+  start: TaskStart__Output,
+): Promise<Result<TaskStart__Output>> {
+  const { uid, gid, userName } = start;
   const { name, memberships } = await lookUpAccount(nativeDirectory, uid, [gid]);
-  return name === userName && memberships.has(gid)
-    ? undefined
-    : refusal('task-owner-without-account', { node: config.node.name, name: userName, uid, gid });
+  if (name !== userName || !memberships.has(gid))
+    return refuse('task-owner-without-account', { node: config.node.name, name: userName, uid, gid });
+  const request = runAsRequestOf(start);
+  const credentials = { ...request.credentials, groups: [...memberships] };
+  return ok({ ...start, credentials: encodeControl('RunAs', { ...request, credentials }) });
 }
 
 function whyTaskNotIdle(start: TaskIdentity): Refusal | undefined {
@@ -143,7 +152,11 @@ function whyTaskNotIdle(start: TaskIdentity): Refusal | undefined {
  * Returns the request for krg-run-as. Throws if the credentials are malformed.
  *
  * A task arrives without credentials if its home node has a rootless agent. Such an agent could claim any
- * credentials, so the task gets only a user ID and a group ID.
+ * credentials, so the request has only a user ID and a group ID; `authorizeTaskUser` adds the groups.
+ *
+ * The bounding set is a mask, because krg-run-as can only drop capabilities. The task thus keeps the agent's
+ * bounding set, like the task of any unrestricted login. A narrower set has no source: an account has no bounding
+ * set, and the rootless agent's owner controls the set of krgrun.
  */
 export function runAsRequestOf({ uid, gid, credentials }: TaskIdentity): RunAs {
   if (credentials.length > 0) return decodeControl('RunAs', credentials);

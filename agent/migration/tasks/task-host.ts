@@ -8,6 +8,7 @@ import type { ServerDuplexStream, ServerInterceptor } from '@grpc/grpc-js';
 import {
   homeOf,
   type Refusal,
+  type Result,
   type TaskHostHandlers,
   type TaskChunk,
   type TaskChunk__Output,
@@ -51,8 +52,11 @@ export interface HostEndpoint {
 
 /** Admission control for incoming tasks, implemented by the node's scheduler. */
 export interface TaskAdmission {
-  /** Returns a refusal if the node must not run tasks for the task's user. Absent for a rootless agent. */
-  readonly checkUser?: (start: TaskStart__Output) => Promise<Refusal | undefined>;
+  /**
+   * Returns the task with its credentials on this node, or a refusal if the node must not run tasks for the
+   * task's user. Absent for a rootless agent.
+   */
+  readonly authorizeUser?: (start: TaskStart__Output) => Promise<Result<TaskStart__Output>>;
   /** Reserves capacity for the task, or returns a refusal. */
   admit(start: TaskStart__Output): Refusal | undefined;
   /** Reports that an admitted task has started, or will never start. */
@@ -87,7 +91,7 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
   accept(send: MessageHandler): HostEndpoint {
     const task = new HostedTask(this.bundles, send, {
       runAsCommand: this.runAsCommand,
-      checkUser: this.admission.checkUser,
+      authorizeUser: this.admission.authorizeUser,
       checkAdmission: (start) => this.admission.admit(start),
       onStarted: ({ pid }) => this.admission.recordArrival(pid, true),
       freeBytesFor: (uid) => this.procMemory.freeBytesFor(uid),

@@ -266,7 +266,7 @@ test('balances tasks from an overloaded laptop to the other nodes, which can dra
 
 /** Runs `action` while a sed script has changed the accounts of n2. */
 async function withEditedAccounts(script: string, action: () => Promise<void>): Promise<void> {
-  const files = ['/etc/passwd', '/etc/nsswitch.conf'];
+  const files = ['/etc/passwd', '/etc/group', '/etc/nsswitch.conf'];
   await lab.output('n2', ['sed', '-i.original', script, ...files]);
   try {
     await action();
@@ -323,6 +323,39 @@ test.each([
   await eventually(runTask, ({ code }) => code === 0);
   await withEditedAccounts(script, async () => {
     await eventually(runTask, ({ stderr }) => stderr.includes('[task-owner-without-account]'));
+  });
+});
+
+test("gives a laptop task the groups of its owner's account, and the bounding set of other tasks", async () => {
+  const directory = join(scratch.path, 'credentials');
+  mkdirSync(directory, { mode: 0o755 });
+  const [program, denied] = [join(directory, 'task.mjs'), join(directory, 'denied')];
+  writeFileSync(denied, '');
+  chownSync(denied, 0, 1601);
+  chmodSync(denied, 0o604);
+  writeFileSync(
+    program,
+    `import { readFile } from 'node:fs/promises';
+    import { defineTask } from 'krg/task';
+    export default defineTask({
+      init: () => ({}),
+      async run() {
+        console.log(await readFile('${denied}').then(() => 'readable', ({ code }) => code));
+        console.log(/^CapBnd:.*/m.exec(await readFile('/proc/self/status', 'utf8'))[0]);
+      },
+    });`,
+    { mode: 0o644 },
+  );
+  const argv = ['krgrun', '--node', 'n2', '--task', program];
+  const other = await lab.output('n1', [...as(ALICE), ...argv], { cwd: '/' });
+  expect(other).toMatch(/^readable\nCapBnd:/);
+  await withEditedAccounts('s/^root:x:0:$/&\\nbanned:x:1601:nobody/', async () => {
+    // The agent caches an account for 5 s.
+    const { stdout } = await eventually(
+      () => runOnLaptop(...argv),
+      (result) => result.stdout.includes('EACCES'),
+    );
+    expect(stdout.trim()).toBe(other.replace('readable', 'EACCES'));
   });
 });
 
