@@ -5,7 +5,7 @@ set -u
 cgroup=/sys/fs/cgroup/krg-restricted
 cached_mib() { awk '$1 == "slab_reclaimable" { print int($2 / 2 ^ 20) }' $cgroup/memory.stat; }
 start_module() {
-  node -e 'console.log(require("./dist/agent/migration/sandbox/server-caches").prepareServerCgroup());
+  node -e 'console.log(require("./dist/agent/migration/sandbox/server-caches").prepareServerCgroup({ warn() {} }));
     setTimeout(() => {}, Number(process.argv[1]))' "$1"
 }
 

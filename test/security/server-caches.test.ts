@@ -45,6 +45,7 @@ if (MOUNT === '') console.warn('krg-skip-ok: a lab has a memory controller only 
         () => onHome('krgadm nodes'),
         (output) => nodeStates(output).includes('2:online'),
       );
+      expect(await onHome('krgadm doctor; true')).toMatch(/^ok +cgroups/m);
       await onHome(`getent passwd ${ATTACKER} || useradd --uid ${ATTACKER} anna
       install -d -o ${ATTACKER} /var/lib/job`);
       const launch = "cd /var/lib/job; krgrun --allow-untrusted --node n2 sh -c 'echo ready; exec sh'";

@@ -16,6 +16,7 @@ import { isSameHolder, tenureOf } from '../../cluster/rpc/member-names';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Config } from '../../platform/config/config';
 import { makeGhostDirectory } from '../../platform/criu/ghost-directory';
+import type { Logger } from '../../platform/daemon/log';
 import {
   allowsFailover,
   RecordStore,
@@ -197,6 +198,7 @@ export interface BorrowedServer {
 
 interface HomeContext extends EndpointContext {
   readonly files: UserFiles;
+  readonly log: Logger;
   readonly config: Pick<Config, 'limits' | 'paths' | 'sandbox'>;
   readonly peers: Pick<Peers, 'call' | 'isSelfRemoved' | 'nodes' | 'self'>;
 }
@@ -239,7 +241,7 @@ export class FileServers {
     this.lastNumber = Math.max(this.lastNumber, await this.undoLogs.adopt());
     for (const record of this.recordStore.readAll()) {
       this.lastNumber = Math.max(this.lastNumber, record.number);
-      if (record.confinedTree !== undefined) prepareServerCgroup();
+      if (record.confinedTree !== undefined) prepareServerCgroup(this.home.log);
       const link = await findEndpoint(this.home, 'homefs-home', idOf(record));
       if (link !== undefined) this.reportCommit({ ...record, link });
       const network = record.hasNetwork
@@ -617,7 +619,7 @@ export class FileServers {
         barrier: this.home.nativeSockets.address('homefs-barrier', id),
         hiddenPaths: hidden,
         exportsOnly: isLimited,
-        cgroup: isLimited ? prepareServerCgroup() : undefined,
+        cgroup: isLimited ? prepareServerCgroup(this.home.log) : undefined,
         undoDirectory: jobPid === undefined ? undefined : await this.undoLogs.reserve(record.number),
         treeId,
         awaitsCommit,
