@@ -102,19 +102,25 @@ void ranges_append(struct ranges *ranges, uint64_t start, uint64_t end, uint64_t
 }
 
 void ranges_union(struct ranges *ranges, const struct ranges *other_set) {
-    struct ranges result = {0};
+    if (other_set->count == 0) return;
+    /* The ranges before `other_set` stay in place, so that ascending additions are cheap. */
+    const size_t kept_count = ranges_first_after(ranges, other_set->items[0].start);
+    struct ranges tail = {0};
+    for (size_t i = kept_count; i < ranges->count; i++)
+        ranges_append(&tail, ranges->items[i].start, ranges->items[i].end, ranges->items[i].start);
+    ranges->count = kept_count;
+    ranges->bytes -= tail.bytes;
     uint64_t covered_end = 0;
-    for (size_t i = 0, j = 0; i < ranges->count || j < other_set->count;) {
-        bool first = j == other_set->count ||
-                     (i < ranges->count && ranges->items[i].start < other_set->items[j].start);
-        const struct range *next = first ? &ranges->items[i++] : &other_set->items[j++];
+    for (size_t i = 0, j = 0; i < tail.count || j < other_set->count;) {
+        bool first =
+            j == other_set->count || (i < tail.count && tail.items[i].start < other_set->items[j].start);
+        const struct range *next = first ? &tail.items[i++] : &other_set->items[j++];
         uint64_t start = next->start > covered_end ? next->start : covered_end;
         if (start >= next->end) continue;
-        ranges_append(&result, start, next->end, start);
+        ranges_append(ranges, start, next->end, start);
         covered_end = next->end;
     }
-    ranges_clear(ranges);
-    *ranges = result;
+    ranges_clear(&tail);
 }
 
 void ranges_intersect(struct ranges *ranges, const struct ranges *other_set) {

@@ -60,6 +60,11 @@ describe('follows a mapping that mremap moves', () => {
   });
 });
 
+test('tracks ranges like a table with one entry per address', () => {
+  const program = compileWithNative(scratch.path, 'range-sets', ['shared.a']);
+  expect(execFileSync(program, { encoding: 'utf8' })).toBe('equal');
+});
+
 test('does not report the pages of a killed memory holder as absent', () => {
   const objects = ['serve-memory', 'saved-memory', 'page-window', 'address-space', 'link'];
   const program = compileWithNative(
