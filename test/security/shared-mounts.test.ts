@@ -28,23 +28,3 @@ test('a sandbox gets only the shared directories that its user can reach, howeve
   const reader = sandbox.start(['/bin/cat', ...sharedPaths.map((path) => join(path, 'file'))]);
   expect(await collectOutput(reader).finally(() => sandbox.close())).toBe('shared\nhome\nhome\n');
 });
-
-test('a sandbox gets the mounts below a shared file system, and not the files that they cover', async () => {
-  chmodSync(scratch.path, 0o755);
-  const shared = join(scratch.path, 'nested');
-  mkdirSync(shared);
-  const setup = `mount -t tmpfs none "$0"; cd "$0"; mkdir listed unlisted
-    for name in listed unlisted; do
-      echo covered >$name/file; mount -t tmpfs none $name; echo $name >$name/file; mount -o remount,ro $name
-    done; exec "$@"`;
-  const sandbox = await Sandbox.open({
-    uid: ATTACKER,
-    remotePrefix: ['unshare', '--mount', 'sh', '-ec', setup, shared],
-    sharedPaths: [shared, join(shared, 'listed')],
-  });
-  const script = `cat "$0"/*/file; grep " $0/" /proc/self/mountinfo | cut -d ' ' -f 6 | cut -d , -f 1-3`;
-  const reader = sandbox.start(['/bin/sh', '-c', script, shared]);
-  expect(await collectOutput(reader).finally(() => sandbox.close())).toBe(
-    'listed\nunlisted\nro,nosuid,nodev\nro,nosuid,nodev\n',
-  );
-});

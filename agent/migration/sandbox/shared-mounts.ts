@@ -86,8 +86,8 @@ const isBelow = (path: string, directory: string): boolean => path.startsWith(wi
  * Returns the mounts that are identical on a process's home node and on a remote node.
  *
  * @returns `everything` if the mount tables match completely, which is possible for nodes on one machine.
- *   Otherwise the shared mount points, with parents first. Every mount below these mount points, on either
- *   node, is shared too.
+ *   Otherwise the shared mount points, with parents first. Bind each mount point non-recursively, because
+ *   other mounts below them are private to the remote node.
  */
 export function findSharedMounts(home: NodeMounts, remote: NodeMounts): 'everything' | readonly string[] {
   const isOneMachine = home.kernelId === remote.kernelId && remote.kernelId !== '';
@@ -102,13 +102,11 @@ export function findSharedMounts(home: NodeMounts, remote: NodeMounts): 'everyth
   }
   if (shared.has('/') && shared.size === homeMounts.size && shared.size === remote.mounts.length)
     return 'everything';
-  // Skip a shared mount that has a private mount below it. The sandbox would lack such a mount of the home
-  // node, and would show such a mount of the remote node in place of the home's files.
-  const paths = new Set([...homeMounts.keys(), ...remote.mounts.map(({ path }) => path)]);
-  let nextPrivatePath = '';
-  for (const path of sortAsTree(paths).reverse())
-    if (!shared.has(path)) nextPrivatePath = path;
-    else if (path === '/' || isBelow(nextPrivatePath, path)) shared.delete(path);
+  // Skip a shared mount that would hide a mount that only the home node has below the same path.
+  let nextHomeOnlyPath = '';
+  for (const path of sortAsTree(homeMounts.keys()).reverse())
+    if (!shared.has(path)) nextHomeOnlyPath = path;
+    else if (path === '/' || isBelow(nextHomeOnlyPath, path)) shared.delete(path);
   return [...shared];
 }
 

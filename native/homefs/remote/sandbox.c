@@ -206,27 +206,17 @@ static void collect_layers(const struct sandbox_config *sandbox) {
     add_gpu_libraries(sandbox);
 }
 
-static bool is_below_shared_layer(const char *path) {
-    for (const struct layer *at = layers; at < layers + layer_count; at++) {
-        size_t length = strlen(at->path);
-        if (at->is_shared && strncmp(path, at->path, length) == 0 && path[length] == '/') return true;
-    }
-    return false;
-}
-
 /*
  * Must run with the user's credentials, because users can create FUSE mounts and then change the paths that
- * lead to them. A file system that the user cannot reach here is left to the file server. Each layer includes
- * its submounts, because the sandbox would otherwise show the files that a submount covers on this node.
+ * lead to them. A file system that the user cannot reach here is left to the file server.
  */
 static void collect_shared_layers(const struct sandbox_config *sandbox) {
     for (size_t i = 0; i < sandbox->shared_count && layer_count < MAX_LAYERS; i++) {
-        if (is_below_shared_layer(sandbox->shared[i])) continue;
         int source = open_mount_point(AT_FDCWD, sandbox->shared[i]);
         if (source < 0) continue;
-        int mount = clone_mount(source, "", true);
+        int mount = clone_mount(source, "", false);
         close(source);
-        if (mount < 0 || !restrict_mount(mount, NOSUID_NODEV, true)) continue;
+        if (mount < 0 || !restrict_mount(mount, NOSUID_NODEV, false)) continue;
         add_layer(sandbox->shared[i], mount);
         layers[layer_count - 1].is_shared = true;
     }

@@ -71,19 +71,11 @@ test.each([
   expect(findSharedMounts(nodeMounts('a', DISK, home), nodeMounts('b', DISK, remote))).toEqual(expected);
 });
 
-test('lists shared mounts before their submounts', () => {
-  const mounts = [DISK, HOMES, '/home/projects nfs4 nas:/projects'];
-  expect(findSharedMounts(nodeMounts('a', ...mounts), nodeMounts('b', ...mounts))).toEqual([
-    '/home',
-    '/home/projects',
-  ]);
-});
-
-test('leaves a shared mount to homefs if the remote node has a local mount below it', () => {
+test('lists shared mounts before their submounts, and ignores submounts that only the remote node has', () => {
   const projects = '/home/projects nfs4 nas:/projects';
   const home = nodeMounts('a', DISK, HOMES, projects);
   const remote = nodeMounts('b', DISK, HOMES, projects, '/home/scratch ext4 /dev/sdb1 8:17');
-  expect(findSharedMounts(home, remote)).toEqual(['/home/projects']);
+  expect(findSharedMounts(home, remote)).toEqual(['/home', '/home/projects']);
 });
 
 test('leaves a shared mount to homefs if the home node has a local mount below it', () => {
