@@ -188,6 +188,13 @@ static void split_by_source(struct ranges *ranges, uint64_t source) {
 struct range ranges_remove_by_source(struct ranges *ranges, uint64_t source, uint64_t length) {
     struct range span = {0}, piece;
     if (!ranges_find_by_source(ranges, source, length, &span)) return span;
+    if (!ranges->remapped) {
+        const size_t last = ranges_first_after(ranges, source + length - 1);
+        const bool is_cut = last < ranges->count && ranges->items[last].start < source + length;
+        span.end = is_cut ? source + length : ranges->items[last - 1].end;
+        ranges_remove(ranges, span.start, span.end);
+        return span;
+    }
     split_by_source(ranges, source);
     split_by_source(ranges, source + length);
     size_t kept_count = ranges_first_after(ranges, span.start);

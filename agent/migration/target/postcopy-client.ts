@@ -47,7 +47,7 @@ export class PostcopyClient {
    *   the resume, because the helper's exit would prolong the downtime.
    */
   takeOver(record: GuestRecord, pages: PagesLink | undefined): () => void {
-    if (record.postcopySource === undefined || pages === undefined) return () => pages?.end();
+    if (record.postcopySource === undefined || pages === undefined) return () => pages?.endAfterResume();
     this.track(record, record.postcopySource, pages);
     return () => undefined;
   }
@@ -60,7 +60,7 @@ export class PostcopyClient {
   async adopt(record: GuestRecord): Promise<void> {
     const pages = await PagesLink.find(this.agent, 'fetch', pagesId(record));
     // The previous agent may have died during the resume, before it ended the helper.
-    if (record.postcopySource === undefined) pages?.end();
+    if (record.postcopySource === undefined) pages?.endAfterResume();
     else if (pages === undefined) this.agent.guests.markMemoryComplete(record.pid, record.generation);
     else this.track(record, record.postcopySource, pages);
   }
@@ -98,7 +98,7 @@ export class PostcopyClient {
   private finish(entry: PendingFetch): void {
     entry.isFinished = true;
     this.pendingFetches.delete(entry.pid);
-    entry.pages.end();
+    entry.pages.endAfterResume();
     this.agent.guests.markMemoryComplete(entry.pid, entry.generation);
   }
 
@@ -108,7 +108,7 @@ export class PostcopyClient {
   private fail(entry: PendingFetch, reason: string): void {
     entry.isFinished = true;
     this.pendingFetches.delete(entry.pid);
-    if (!entry.pages.closed) entry.pages.end();
+    entry.pages.end();
     const { guests, journal, log, peers } = this.agent;
     const message = `post-copy from ${peers.name(entry.source)} failed: ${reason}`;
     const guest = guests.get(entry.pid);

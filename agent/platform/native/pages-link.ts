@@ -4,7 +4,8 @@
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { startDaemon } from '../linux/child-process';
-import { identifyProcesses, killProcess, type StartedProcess } from '../linux/proc/process-ref';
+import { readStat } from '../linux/proc/proc';
+import { killProcess, type StartedProcess } from '../linux/proc/process-ref';
 import { decodeControl, encodeControl } from '../wire/control';
 import { FRAME, type Frame } from '../wire/frames';
 import type { NativeLink } from './native-link';
@@ -32,12 +33,11 @@ interface PagesContext {
 
 export type PagesRole = 'serve' | 'fetch';
 
-/**
- * How long krg-pages has to follow the order to exit, before the agent sends SIGTERM. A hostile peer may keep the
- * helper too busy to read the order. `fetch` needs the time to let CRIU close its connection. `serve` gets no
- * time, because the target must not read the memory of a tree that resumes on the source.
- */
+// A hostile peer may keep krg-pages too busy to read the order to exit, so the agent sends SIGTERM after a grace
+// period. `serve` gets no time, because the target must not read the memory of a tree that resumes on the source.
 const EXIT_GRACE_MS: Record<PagesRole, number> = { serve: 0, fetch: 5000 };
+// Equals LINGER_TIMEOUT_MS in native/pages/fetch.c, after which a sound helper exits anyway.
+const COMMITTED_EXIT_GRACE_MS = 600_000;
 
 /**
  * A connection to one krg-pages process. The public fields are updated from the frames of that process.
@@ -65,7 +65,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     private readonly role: PagesRole,
   ) {
     super();
-    [this.mainProcess] = link.outerPid === undefined ? [] : identifyProcesses([link.outerPid]);
+    this.mainProcess = findMainProcess(link);
     link
       .on('frame', (frame) => this.handleFrame(frame))
       .on('close', () => {
@@ -174,22 +174,30 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   }
 
   /**
-   * Makes krg-pages exit, after success or to abort. If memory is still missing, the `fetch` side first
-   * kills the restored processes.
+   * Makes krg-pages exit promptly. If memory is still missing, the `fetch` side first kills the restored
+   * processes. For the `fetch` side of a committed migration, call `endAfterResume` instead.
    */
   end(): void {
+    this.shutDown(EXIT_GRACE_MS[this.role]);
+  }
+
+  /**
+   * Makes `fetch` exit when CRIU has closed its connection. CRIU needs that connection to resume the guest,
+   * which is the only copy of the tree after the commit.
+   */
+  endAfterResume(): void {
+    this.shutDown(COMMITTED_EXIT_GRACE_MS);
+  }
+
+  private shutDown(graceMs: number): void {
     this.failure ??= 'the page transfer was aborted'; // makes pending `until` calls reject
     this.emit('changed');
     this.removeAllListeners('changed');
     this.link.send(FRAME.shutdown);
     this.link.finish();
-    const graceMs = EXIT_GRACE_MS[this.role];
-    if (graceMs === 0) this.terminate();
-    else setTimeout(() => this.terminate(), graceMs).unref();
-  }
-
-  private terminate(): void {
-    if (this.mainProcess !== undefined) killProcess(this.mainProcess, 'SIGTERM');
+    if (this.mainProcess === undefined) return;
+    if (graceMs === 0) killProcess(this.mainProcess, 'SIGTERM');
+    else setTimeout(killProcess, graceMs, this.mainProcess, 'SIGTERM').unref();
   }
 
   /** Closes the connection and leaves krg-pages running, for when the agent shuts down. */
@@ -197,6 +205,13 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     this.removeAllListeners('changed');
     this.link.close();
   }
+}
+
+// SO_PEERCRED still reports the PID of a main process that has been killed, and another program may have that PID.
+function findMainProcess({ outerPid }: NativeLink): StartedProcess | undefined {
+  if (outerPid === undefined) return undefined;
+  const stat = readStat(outerPid);
+  return stat?.comm.startsWith('krg-pages') === true ? { outerPid, startTicks: stat.startTicks } : undefined;
 }
 
 function readCompletion(payload: Buffer): Completion {

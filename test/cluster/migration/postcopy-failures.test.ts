@@ -81,7 +81,7 @@ const listProcess = async ({ pid }: LazyFixture): Promise<string> =>
   crashLab.shell('n1').run(`krgps --no-headers -o node,stat,cantmove -p ${pid}`);
 const log = async (): Promise<string> => crashLab.shell('n1').run('krgadm log');
 
-async function expectIntact({ fixture }: PostCopyWindow): Promise<void> {
+async function expectIntact({ fixture }: Pick<PostCopyWindow, 'fixture'>): Promise<void> {
   expect(await fixture.check()).toBe('right 0');
   expect(await fixture.stop()).toMatch(/ok\nstatus 0$/);
   expect(await crashLab.findLeftovers()).toBe('');
@@ -242,6 +242,25 @@ test.each([
     await expectKilled(window, /was killed: post-copy from n1 failed/);
   },
 );
+
+test('keeps the page fetcher until a slow CRIU has resumed the program', async () => {
+  const fixture = await LazyFixture.start(crashLab.lab, program, 'check', MIB);
+  const [source, target] = [crashLab.shell('n1'), crashLab.shell('n2')];
+  crashLab.arm('n2', 'target-resuming');
+  const migration = crashLab.lab.exec('n1', ['migrate', '--mode', 'postcopy', String(fixture.pid), 'n2']);
+  await eventually(() => Promise.resolve(crashLab.isReached('n2', 'target-resuming')), Boolean, 60_000);
+  const criu = await target.run('sed -n s/TracerPid:.//p /proc/$(pgrep -n -x lazy)/status');
+  expect(Number(criu)).toBeGreaterThan(0);
+  await target.run(`kill -STOP ${criu}`);
+  crashLab.disarm('n2', 'target-resuming');
+  await eventually(
+    () => source.run(`pgrep -c -f '${SENDER}'`),
+    (count) => count === '0',
+  );
+  await target.run(`sleep 6; kill -CONT ${criu}`); // longer than the grace period after an abort
+  expect(await migration).toMatchObject({ code: 0, stderr: '' });
+  await expectIntact({ fixture });
+});
 
 test('restarts a job from its checkpoint when post-copy fails', async () => {
   const window = await enterPostCopyWindow(false, 'check', async (pid) => {
