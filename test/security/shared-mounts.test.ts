@@ -28,3 +28,20 @@ test('a sandbox gets only the shared directories that its user can reach, howeve
   const reader = sandbox.start(['/bin/cat', ...sharedPaths.map((path) => join(path, 'file'))]);
   expect(await collectOutput(reader).finally(() => sandbox.close())).toBe('shared\nhome\nhome\n');
 });
+
+test('a sandbox shows no files below a shared mount that it cannot bind', async () => {
+  chmodSync(scratch.path, 0o755);
+  const parent = join(scratch.path, 'parent');
+  const child = join(parent, 'child');
+  mkdirSync(child, { recursive: true });
+  writeFileSync(join(child, 'file'), 'home\n');
+  const setup = `mount -t tmpfs none "$0"; cd "$0"; mkdir child; echo covered >child/file
+    mount -t tmpfs none child; mount --make-unbindable child; exec "$@"`;
+  const sandbox = await Sandbox.open({
+    uid: ATTACKER,
+    remotePrefix: ['unshare', '--mount', 'sh', '-ec', setup, parent],
+    sharedPaths: [parent, child],
+  });
+  const reader = sandbox.start(['/bin/cat', join(child, 'file')]);
+  expect(await collectOutput(reader).finally(() => sandbox.close())).toBe('home\n');
+});

@@ -206,17 +206,33 @@ static void collect_layers(const struct sandbox_config *sandbox) {
     add_gpu_libraries(sandbox);
 }
 
+/* Leaves the shared file systems above `path` to the file server. */
+static void drop_shared_layers_above(const char *path) {
+    size_t kept_count = 0;
+    for (const struct layer *at = layers; at < layers + layer_count; at++) {
+        size_t length = strlen(at->path);
+        if (at->is_shared && strncmp(path, at->path, length) == 0 && path[length] == '/') close(at->mount);
+        else layers[kept_count++] = *at;
+    }
+    layer_count = kept_count;
+}
+
 /*
  * Must run with the user's credentials, because users can create FUSE mounts and then change the paths that
  * lead to them. A file system that the user cannot reach here is left to the file server.
  */
 static void collect_shared_layers(const struct sandbox_config *sandbox) {
-    for (size_t i = 0; i < sandbox->shared_count && layer_count < MAX_LAYERS; i++) {
+    for (size_t i = 0; i < sandbox->shared_count; i++) {
         int source = open_mount_point(AT_FDCWD, sandbox->shared[i]);
         if (source < 0) continue;
-        int mount = clone_mount(source, "", false);
+        int mount = layer_count < MAX_LAYERS ? clone_mount(source, "", false) : -1;
         close(source);
-        if (mount < 0 || !restrict_mount(mount, NOSUID_NODEV, false)) continue;
+        if (mount < 0 || !restrict_mount(mount, NOSUID_NODEV, false)) {
+            if (mount >= 0) close(mount);
+            /* A parent's layer would show the files that this mount covers on both nodes. */
+            drop_shared_layers_above(sandbox->shared[i]);
+            continue;
+        }
         add_layer(sandbox->shared[i], mount);
         layers[layer_count - 1].is_shared = true;
     }
