@@ -258,6 +258,13 @@ export const USAGE_REFUSALS = {
     summary: 'An argument names a node that is not in the cluster.',
     remedy: 'List the nodes with `krgadm nodes`.',
   },
+  'ambiguous-port-argument': {
+    kind: 'bad-input',
+    message: ({ number, name }: { number: string; name: string }) =>
+      `-p ${number} ${name} can mean a port and the node ${name}, or the node ${number} and the command ${name}`,
+    summary: 'The option `-p` of krgsh precedes a node ID and the name of a node that is not trusted.',
+    remedy: 'Omit the port, or select the node with `-n`.',
+  },
   'empty-node-set': {
     kind: 'bad-input',
     message: () => 'the process would not be allowed to run on any node',

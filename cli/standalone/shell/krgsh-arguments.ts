@@ -126,8 +126,7 @@ function takeOption(
       parsed.isSequential = true;
       break;
     case '-p':
-      takePrefix(args, parsed, nodes);
-      break;
+      return takePrefix(args, parsed, nodes);
     case '-n':
       return takeNode(args, parsed, nodes);
     case '--files':
@@ -174,13 +173,19 @@ function skipSshOption(arg: string, args: string[]): Refused | undefined {
 }
 
 // Handles -p, which is ambiguous. In ssh, -p takes a port number, which the node follows. In krgsh, -p takes
-// no value and prefixes the output with node names. If both readings are possible, only a trusted node can select
+// no value and prefixes the output with node names. If both readings are possible, only a trusted node selects
 // that of ssh, because an untrusted node could name itself after a command.
-function takePrefix(args: string[], parsed: ParsedOptions, nodes: readonly AddressedNode[]): void {
+function takePrefix(
+  args: string[],
+  parsed: ParsedOptions,
+  nodes: readonly AddressedNode[],
+): Refused | undefined {
   const [first = '', second = ''] = args;
-  if (/^\d+$/.test(first) && (isNodes(second, nodes.filter(isTrustedNode)) || !isNodes(first, nodes)))
-    args.shift();
+  if (!/^\d+$/.test(first)) parsed.isPrefixed = true;
+  else if (!isNodes(first, nodes) || isNodes(second, nodes.filter(isTrustedNode))) args.shift();
+  else if (isNodes(second, nodes)) return refuse('ambiguous-port-argument', { number: first, name: second });
   else parsed.isPrefixed = true;
+  return undefined;
 }
 
 function isNodes(arg: string, nodes: readonly AddressedNode[]): boolean {

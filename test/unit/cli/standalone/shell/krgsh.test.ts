@@ -175,9 +175,10 @@ test.each(['fast', '3', '10.0.0.3'])(
   },
 );
 
-test('does not take the node after -p for a port because an untrusted node is named like the command', () => {
+test('refuses -p before a node ID if an untrusted node is named like the command', () => {
   const impostor = { id: 4, name: 'time', address: '10.0.0.4', untrusted: true };
   const parse = (...argv: string[]): unknown => parseKrgsh(argv, [...nodes, impostor]);
-  expect(parse('-p', '2', 'time', 'make')).toMatchObject({ value: { nodes: [n2] } });
+  expect(parse('-p', '2', 'time', 'make')).toMatchObject({ error: { code: 'ambiguous-port-argument' } });
+  expect(parse('-p', '-n', '2', 'time', 'make')).toMatchObject({ value: { nodes: [n2] } });
   expect(parse('-p', '22', 'time', 'make')).toMatchObject({ value: { node: impostor } });
 });
