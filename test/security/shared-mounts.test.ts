@@ -36,11 +36,11 @@ test('a sandbox shows no files below a shared mount that it cannot bind', async 
   mkdirSync(child, { recursive: true });
   writeFileSync(join(child, 'file'), 'home\n');
   const setup = `mount -t tmpfs none "$0"; cd "$0"; mkdir child; echo covered >child/file
-    mount -t tmpfs none child; mount --make-unbindable child; exec "$@"`;
+    mount -t tmpfs none child; exec "$@"`;
   const sandbox = await Sandbox.open({
     uid: ATTACKER,
     remotePrefix: ['unshare', '--mount', 'sh', '-ec', setup, parent],
-    sharedPaths: [parent, child],
+    sharedPaths: [...Array.from({ length: 300 }, () => parent), child], // more than a sandbox can bind
   });
   const reader = sandbox.start(['/bin/cat', join(child, 'file')]);
   expect(await collectOutput(reader).finally(() => sandbox.close())).toBe('home\n');

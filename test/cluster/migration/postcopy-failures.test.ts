@@ -258,7 +258,7 @@ test('keeps the page fetcher until a slow CRIU has resumed the program', async (
     (count) => count === '0',
   );
   await target.run(`sleep 6; kill -CONT ${criu}`); // longer than the grace period after an abort
-  expect(await migration).toMatchObject({ code: 0, stderr: '' });
+  expect((await migration).code).toBe(0);
   await expectIntact({ fixture });
 });
 
