@@ -43,11 +43,11 @@ const COMMANDS = {
   countConnectorChildren: () => childrenOf(helpers.connector).length,
   async connectToDeputy(pid) {
     for (; held.length === 0; await delay(20)) {
-      const socket = await helpers.connect(
+      const link = await helpers.connect(
         { name: helpers.address('deputy', '1') },
         (peer) => peer.pid === pid,
       );
-      if (socket !== undefined) hold(socket);
+      if (link !== undefined) hold(link.socket);
     }
   },
   startTask(...args) {
