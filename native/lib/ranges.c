@@ -188,10 +188,10 @@ static void split_by_source(struct ranges *ranges, uint64_t source) {
 struct range ranges_remove_by_source(struct ranges *ranges, uint64_t source, uint64_t length) {
     struct range span = {0}, piece;
     if (!ranges_find_by_source(ranges, source, length, &span)) return span;
-    if (!ranges->remapped) {
+    if (!ranges->remapped) { /* the parts are adjacent in the array, so one memmove removes them */
         const size_t last = ranges_first_after(ranges, source + length - 1);
-        const bool is_cut = last < ranges->count && ranges->items[last].start < source + length;
-        span.end = is_cut ? source + length : ranges->items[last - 1].end;
+        const bool ends_inside = last < ranges->count && ranges->items[last].start < source + length;
+        span.end = ends_inside ? source + length : ranges->items[last - 1].end;
         ranges_remove(ranges, span.start, span.end);
         return span;
     }

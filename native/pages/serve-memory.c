@@ -237,7 +237,7 @@ bool source_request(struct source *source, uint32_t image_pid, const struct wire
     memory->has_requests = true;
     for (size_t i = 0; i < count; i++)
         if (!is_valid_range(ranges[i].start, ranges[i].end)) return false;
-    /* One message holds few ranges. Only the large set must be updated in a single pass. */
+    /* `requested` can hold a million ranges, so sort the message's ranges first and merge only once. */
     struct ranges added = {0};
     for (size_t i = 0; i < count; i++) ranges_add(&added, ranges[i].start, ranges[i].end);
     ranges_union(&memory->requested, &added);

@@ -838,7 +838,7 @@ describe('a file that the node swaps for a newly created file', () => {
     createPrivilegedProgram(swapped);
     await server.exportPaths(exportOf('PATH_ONLY', '/tmp'));
     const temp = await nodeIdOf('/tmp');
-    const body = Buffer.concat([encodeUint32s(WRITE, 0o577, 0, 0), names(name)]);
+    const payload = Buffer.concat([encodeUint32s(WRITE, 0o577, 0, 0), names(name)]);
     // The broker mounts each entry of /tmp in the view, and would do so for a concurrent rename too.
     const replaceMount = async (pid: string): Promise<void> => {
       const readMounts = (): Promise<string> => fs.promises.readFile(`/proc/${pid}/mountinfo`, 'utf8');
@@ -847,7 +847,7 @@ describe('a file that the node swaps for a newly created file', () => {
       execFileSync('nsenter', ['--mount', '--target', pid, 'mount', '-nc', '--bind', ...paths]);
     };
     try {
-      await swapAfter('sendto', () => fuse.request(FUSE.create, temp, body), replaceMount);
+      await swapAfter('sendto', () => fuse.request(FUSE.create, temp, payload), replaceMount);
       expect(fs.statSync(pathOf(swapped)).mode & 0o7777).toBe(0o700);
     } finally {
       fs.rmSync(`/tmp/${name}`, { force: true });

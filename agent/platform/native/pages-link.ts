@@ -36,7 +36,7 @@ export type PagesRole = 'serve' | 'fetch';
 // A hostile peer may keep krg-pages too busy to read the order to exit, so the agent sends SIGTERM after a grace
 // period. `serve` gets no time, because the target must not read the memory of a tree that resumes on the source.
 const EXIT_GRACE_MS: Record<PagesRole, number> = { serve: 0, fetch: 5000 };
-// Equals LINGER_TIMEOUT_MS in native/pages/fetch.c, after which a sound helper exits anyway.
+// Equals LINGER_TIMEOUT_MS in native/pages/fetch.c, after which an uncompromised helper exits anyway.
 const COMMITTED_EXIT_GRACE_MS = 600_000;
 
 /**
@@ -57,7 +57,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   /** Why the transfer cannot continue: krg-pages reported a fatal error, or the link was ended or closed. */
   failure: string | undefined;
 
-  /** The broker of `serve` or the guard of `fetch`. On SIGTERM, either process takes its child with it. */
+  /** The broker of `serve` or the guard of `fetch`. SIGTERM to this process also ends the confined child. */
   private readonly mainProcess: StartedProcess | undefined;
 
   private constructor(
