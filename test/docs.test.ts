@@ -87,13 +87,3 @@ test('every documentation page that the source names exists', () => {
     );
   expect(missing).toEqual([]);
 });
-
-test('every file in the file index exists', () => {
-  const sections = read('docs/development/file-index.md').split(/^## /m).slice(1);
-  const listed = sections.flatMap((section) => {
-    const folder = /^`([^`]+)`/.exec(section)?.[1] ?? '';
-    return [...section.matchAll(/^- `([^`]+)`/gm)].map(([, name = '']) => join(folder, name));
-  });
-  expect(listed).toContain('agent/root-agent.ts');
-  expect(listed.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
-});
