@@ -55,7 +55,7 @@ module.exports = {
     project('unit', ['<rootDir>/test/*.test.ts', '<rootDir>/test/unit/**/*.test.ts']),
     project('sim', ['<rootDir>/test/sim/**/*.test.ts']),
     project('integration', ['<rootDir>/test/integration/**/*.test.ts'], needsPrivileges),
-    project('cluster', ['<rootDir>/test/{cluster,security,machines}/**/*.test.ts'], {
+    project('cluster', ['<rootDir>/test/{cluster,security,machines,release}/**/*.test.ts'], {
       ...needsPrivileges,
       testEnvironment: '<rootDir>/scripts/jest/cluster-environment.cjs',
     }),

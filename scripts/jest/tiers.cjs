@@ -87,7 +87,7 @@ const SANITIZED = [
 /** Returns the stage that runs `file`, a path relative to the repository. No tier runs the stage "machines". */
 function stageOf(file) {
   if (/^test\/(unit\/|sim\/|[^/]*$)/.test(file)) return 'unit';
-  if (file.startsWith('test/machines/')) return 'machines';
+  if (/^test\/(machines|release)\//.test(file)) return 'machines';
   return ALONE.test(file) ? 'alone' : 'end-to-end';
 }
 
