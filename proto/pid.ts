@@ -119,6 +119,12 @@ export function isGuestRangePid(pid: number, node: number): boolean {
   return pid >= low && pid <= high;
 }
 
+/** Returns whether a guest forked the process. The process's tree may then have any node as its home. */
+export function isForkedByGuest(pid: number): boolean {
+  const node = homeNode(pid);
+  return node !== undefined && isGuestRangePid(pid, node);
+}
+
 /**
  * Returns the alias under which the cluster shows a process whose PID is outside the node's ranges. Aliases
  * lie above all real PIDs, so the two cannot be confused. A process with an alias cannot migrate.

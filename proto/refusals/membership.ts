@@ -1,8 +1,36 @@
-// Refusals about node addresses, and about the backup, restore and move of the certificate authority (CA).
+// Refusals about workers, about node addresses, and about the backup, restore and move of the certificate authority (CA).
 // Part of the table in table.ts.
 import type { RefusalDefinitions } from './definition';
 
 export const MEMBERSHIP_REFUSALS = {
+  'worker-not-home': {
+    kind: 'cannot-move',
+    message: ({ source, node }: { source: string; node: string }) =>
+      `${source} is a worker, and cannot send the processes that start there to ${node}`,
+    summary: 'A worker, such as a netboot PC, is no home node.',
+    remedy: 'Start the program on a node that is not a worker.',
+  },
+  'root-on-worker': {
+    kind: 'cannot-move',
+    message: ({ node }: { node: string }) => `${node} is a worker, and runs none of root's processes`,
+    summary: "A worker, such as a netboot PC, runs none of root's processes.",
+    remedy: 'Choose a node that is not a worker, or run the program as an ordinary user.',
+  },
+  'task-on-worker': {
+    kind: 'cannot-move',
+    message: ({ node }: { node: string }) =>
+      `${node} is a worker, where a task would find neither its user's account nor its files`,
+    summary: 'Tasks do not run on workers.',
+    remedy: 'Choose a node that is not a worker, or run an ordinary program with `krgrun`.',
+  },
+  'untrusted-certificate': {
+    kind: 'not-permitted',
+    message: ({ id }: { id: number }) =>
+      `node ${id} has the certificate of an untrusted node, which this version of krg does not accept`,
+    summary: 'The machine joined as an untrusted node of an earlier version. No such node is promoted.',
+    remedy:
+      'If you trust the machine, let it join again as a worker. Reboot a netboot PC and approve it. On another machine, run `krgadm leave --force`, and join with a token from `krgadm token create --worker`.',
+  },
   'address-static-membership': {
     kind: 'failed',
     message: () => 'this cluster has static membership, so its addresses cannot change while it runs',
@@ -51,9 +79,9 @@ export const MEMBERSHIP_REFUSALS = {
   'ca-needs-trusted-node': {
     kind: 'not-permitted',
     message: ({ node }: { node: string }) =>
-      `${node} is an untrusted node or a rootless agent, and must not hold the key of the certificate authority`,
-    summary: 'Only a trusted node may run the CA.',
-    remedy: 'Choose a trusted node.',
+      `${node} is a worker or a rootless agent, and must not hold the key of the certificate authority`,
+    summary: 'Neither a worker nor a rootless agent may run the CA.',
+    remedy: 'Choose another node.',
   },
   'ca-move-unconfirmed': {
     kind: 'unreachable',

@@ -31,6 +31,8 @@ export interface MemberKind {
    * over other nodes.
    */
   readonly isUntrusted?: boolean;
+  /** True for a worker, which runs users' processes but is no home node; see worker-placement.ts. */
+  readonly isWorker?: boolean;
 }
 
 /** The node ID and kind that a certificate's common name states. */

@@ -202,6 +202,11 @@ export class Peers extends EventEmitter<PeersEvents> {
     return id === this.self.id || this.nodes.some((node) => node.id === id && node.isUntrusted !== true);
   }
 
+  /** Returns whether another member is a rootless agent, or is unknown. Its reports about other nodes do not count. */
+  isRootless(id: number): boolean {
+    return id !== this.self.id && !this.nodes.some((node) => node.id === id);
+  }
+
   /** All members, including rootless agents, which run only JavaScript tasks. */
   get members(): readonly ClusterNode[] {
     return this.currentMembers;

@@ -2,7 +2,7 @@
 // process's home node states that the process runs there. Otherwise a forged listing could make `krgpkill`
 // signal any process of the cluster.
 import type { Placement__Output } from '../../../proto';
-import { homeNode, homeOf, isGuestRangePid } from '../../../proto/pid';
+import { homeOf, isForkedByGuest } from '../../../proto/pid';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import { isTrustedKind, type ClusterNode } from './member-names';
@@ -10,11 +10,7 @@ import { isTrustedKind, type ClusterNode } from './member-names';
 /** The processes of other nodes that are confirmed to run on one untrusted node, by PID. */
 export type ConfirmedGuests = ReadonlyMap<number, Placement__Output>;
 
-/** Returns whether a guest forked the process. The process's tree may then have any node as its home. */
-export function isForkedByGuest(pid: number): boolean {
-  const node = homeNode(pid);
-  return node !== undefined && isGuestRangePid(pid, node);
-}
+export { isForkedByGuest };
 
 export class ProcessClaims {
   private readonly queries = new RequestCoalescer<readonly Placement__Output[]>();
