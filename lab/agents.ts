@@ -132,7 +132,8 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     peers: lab.nodes.filter((other) => other.id !== node.id).map(peerOf),
     paths: { ...defaults.paths, lib: NODE_LIB },
     criu: { command: criuCommand(), allow_untested: process.env['KRG_CRIU_UNTESTED'] === '1' },
-    access: { users: [...defaults.access.users], mapped_users: [] },
+    // A lab is for trying krg under any UID, with or without an account.
+    access: { users: ['*'], mapped_users: [] },
     join: defaults.join,
     survive: defaults.survive,
     drain: defaults.drain,

@@ -86,9 +86,23 @@ export const AUTHORIZATION_REFUSALS = {
   },
   'user-not-listed': {
     kind: 'not-permitted',
-    message: ({ user, node }: { user: string; node: string }) => `user ${user} may not use krg on ${node}`,
-    summary: 'The setting `access.users` of the node does not include the user.',
-    remedy: "Ask the administrator to add you to `access.users` in that node's krg.toml.",
+    message: ({ user, node, step }: { user: string; node: string; step: string }) =>
+      `user ${user} may not use krg on ${node}. Ask the administrator of ${node} to ${step}`,
+    summary: "The node's setting `access.users`, or `access.guests` for a guest, does not include the user.",
+    remedy: 'Ask the administrator to add you to the group `krg`, or to that setting.',
+  },
+  'invalid-user-list': {
+    kind: 'bad-input',
+    message: ({ entry }: { entry: string }) =>
+      `--users has the invalid entry ${entry}: expected user names, UIDs, @groups or *, separated by commas`,
+    summary: 'An entry of `krgadm init --users` is malformed.',
+    remedy: "Write the list as in `--users 'ann,1042,@staff'`.",
+  },
+  'user-list-for-rootless': {
+    kind: 'bad-input',
+    message: () => '--users does not apply with --user, because a rootless agent serves only its owner',
+    summary: '`krgadm init` was given both `--user` and `--users`.',
+    remedy: 'Omit one of the two options.',
   },
   'account-denied': {
     kind: 'not-permitted',

@@ -65,7 +65,8 @@ async function whyActorRefused(
 ): Promise<Refusal | undefined> {
   const reason = await whyOtherUser(config, uid, name);
   return (
-    reason ?? ((await userNameOf(config, uid)) === UNKNOWN_USER_NAME ? whyNotListed(config, uid) : undefined)
+    reason ??
+    ((await userNameOf(config, uid)) === UNKNOWN_USER_NAME ? whyNotListed(config, uid, 'guests') : undefined)
   );
 }
 

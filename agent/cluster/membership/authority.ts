@@ -213,7 +213,7 @@ export class Authority {
   }
 
   private joinReply(id: number, certificate: string): JoinReply {
-    return { id, certificate, roster: this.roster.toMessage() };
+    return { id, certificate, roster: this.roster.toMessage(), users: this.agent.config.access.users };
   }
 }
 

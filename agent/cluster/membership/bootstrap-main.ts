@@ -25,6 +25,8 @@ interface BootstrapRequest {
   readonly asking?: { readonly authority: string; readonly setClock: boolean; readonly registers?: string };
   /** For a new cluster: the maximum number of nodes, which cannot change later. */
   readonly size?: ClusterSize;
+  /** For a new cluster: the value of `access.users`. */
+  readonly users?: readonly string[];
   /** Sets up a rootless agent for the calling user instead of the machine's root agent. */
   readonly user?: boolean;
 }
@@ -41,8 +43,9 @@ async function bootstrap(request: BootstrapRequest): Promise<Result<Config['node
 }
 
 async function becomeNode(paths: NodePaths, request: BootstrapRequest): Promise<Result<Config['node']>> {
-  const { seed, token, asking, name, port, address, size = 63 } = request;
-  if (seed === undefined) return initCluster(paths, { name, port, address: address ?? '', size }, new Date());
+  const { seed, token, asking, name, port, address, size = 63, users = [] } = request;
+  if (seed === undefined)
+    return initCluster(paths, { name, port, address: address ?? '', size, users }, new Date());
   if (asking !== undefined)
     return requestJoin(
       paths,

@@ -15,9 +15,10 @@ export interface NodeOptions {
   readonly port: number;
 }
 
-/** The first node's options, and the maximum size of the new cluster. */
+/** The first node's options, and the maximum size and the users of the new cluster. */
 export interface ClusterOptions extends NodeOptions {
   readonly size: ClusterSize;
+  readonly users: readonly string[];
 }
 
 /**
@@ -27,7 +28,7 @@ export interface ClusterOptions extends NodeOptions {
  */
 export async function initCluster(
   paths: NodePaths,
-  { size, ...options }: ClusterOptions,
+  { size, users, ...options }: ClusterOptions,
   now: Date,
 ): Promise<Result<Config['node']>> {
   const problem = checkCanBecomeNode(paths) ?? validateNodeOptions(options);
@@ -43,11 +44,8 @@ export async function initCluster(
     { nodeId: 1, nodeName: options.name, address: options.address, port: options.port },
     now,
   );
-  writeNode(paths, node, {
-    caPem: authority.certPem,
-    ...nodeCertificate,
-    authorityKeyPem: authority.keyPem,
-  });
+  const setup = { caPem: authority.certPem, ...nodeCertificate, authorityKeyPem: authority.keyPem, users };
+  writeNode(paths, node, setup);
   return ok(node);
 }
 

@@ -209,7 +209,7 @@ async function sendJoinRequest(
  */
 export function installJoinReply(
   paths: NodePaths,
-  { id, certificate, roster }: JoinReply__Output,
+  { id, certificate, roster, users }: JoinReply__Output,
   options: NodeOptions & { readonly tasks: boolean },
   caPem: string,
   keyPem: string,
@@ -223,7 +223,8 @@ export function installJoinReply(
   )
     return refuse('join-certificate-invalid');
   const node = { id, name: options.name, address: options.address, port: options.port };
-  writeNode(paths, node, { caPem, certPem: certificate, keyPem });
+  const setup = { caPem, certPem: certificate, keyPem, users };
+  writeNode(paths, node, setup);
   new Roster(paths.lib, caPem).merge(roster ?? {});
   return ok(node);
 }

@@ -57,7 +57,7 @@ export class CallerCheck {
     const limitsUid = unlessStalled(() => this.limitsUidOf(peer));
     const whyDenied = async (access: Access): Promise<Refusal | undefined> => {
       if (limitsUid === undefined) return refusal('stalled-in-execve', { pid: peer.pid });
-      const unlisted = await this.whyNotListed(peer.uid);
+      const unlisted = await this.whyNotListed(peer);
       if (unlisted !== undefined) return unlisted;
       const verdict = verdicts.get(access) ?? this.whyConfined(peer, access);
       verdicts.set(access, verdict);
@@ -96,11 +96,18 @@ export class CallerCheck {
     return userNameOf(this.agent.config, uid);
   }
 
-  // `access.mapped_users` has admitted a mapped user. A subordinate UID counts as its owner, so that a user cannot
-  // start a lookup for each.
-  private async whyNotListed(uid: number): Promise<Refusal | undefined> {
-    const { config } = this.agent;
-    return homeIdentityOf(config, uid) === undefined ? whyNotListed(config, chargedUidOf(uid)) : undefined;
+  /**
+   * Returns a refusal unless krg.toml lets the caller use krg: through `access.users` or, for a guest, through
+   * `access.guests`. A subordinate UID counts as its owner.
+   */
+  async whyNotListed({ pid, uid }: Pick<Peer, 'pid' | 'uid'>): Promise<Refusal | undefined> {
+    const { config, guestNamespace } = this.agent;
+    if (homeIdentityOf(config, uid) !== undefined) return undefined; // admitted by `access.mapped_users`
+    const unlisted = await whyNotListed(config, chargedUidOf(uid));
+    if (unlisted === undefined || pid === 0) return unlisted;
+    const namespace = unlessStalled(() => readSecurityContext(pid))?.namespaces.pid;
+    const isGuest = namespace !== undefined && namespace === guestNamespace.pidNamespace;
+    return isGuest ? whyNotListed(config, chargedUidOf(uid), 'guests') : unlisted;
   }
 
   // Only the real root is exempt from the limits per user.
@@ -144,7 +151,7 @@ export class CallerCheck {
 
   /** Decides for a thread that is accessing /run/krg/proc. `tid` is 0 outside the agent's PID namespace. */
   async mayRead(tid: number, uid: number, access: Access): Promise<boolean> {
-    if ((await this.whyNotListed(uid)) !== undefined) return false;
+    if ((await this.whyNotListed({ pid: tid, uid })) !== undefined) return false;
     return tid === 0
       ? admitsOutsideCallers(this.agent.config.paths.run)
       : !(await this.mayBeConfined(tid, uid, access));

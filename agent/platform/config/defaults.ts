@@ -28,7 +28,7 @@ const DEFAULTS_TABLE = {
   access: {
     users: withReason(
       ['*'],
-      'who may use krg on this node and run processes here, such as ["alice", "@staff"]; "*" is everybody, and root always may',
+      'who may use krg on this node, such as ["alice", "@staff"]; "*" is everybody, and root always may',
     ),
     mapped_users: withReason(
       [] as string[],
@@ -221,7 +221,7 @@ const DEFAULTS_TABLE = {
     ),
     hidden: withReason(
       ['~/.ssh', '~/.gnupg', '~/.local/share/keyrings', '~/.password-store', '~/.krg', '/etc/krg'],
-      "paths that other nodes can never access, by default those that hold keys; ~ is the home directory of the process's user",
+      "paths that other nodes can never access, by default those that hold keys; ~ is the home directory of the process's user, and wildcards are not supported",
     ),
     public: withReason(
       ['/bin', '/etc', '/lib', '/lib32', '/lib64', '/libx32', '/opt', '/sbin', '/usr'],

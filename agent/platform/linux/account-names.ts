@@ -1,8 +1,10 @@
 // Looks up the user name and group names of a UID through the name service switch, so that accounts in LDAP
 // count too. The helper krg-account does the lookup, because a directory service can be slow, and because a
 // minimal node has no id(1) or getent(1). Results are cached briefly.
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { refusal, type Refusal } from '../../../proto/errors';
+import { admissionCommand, USER_GROUP } from '../../../proto/user-group';
 import type { Config } from '../config/config';
 import { isInAccountList, EVERYBODY, type AccountNames } from '../config/account-list';
 import { callHelper, encodeRequest } from './helper-calls';
@@ -14,6 +16,11 @@ const FAILURE_TTL_MS = 1_000;
 const LOOKUP_TIMEOUT_MS = 20_000;
 const PACKAGE_DIRECTORY = join(__dirname, '../../..').replace(/\/dist$/, '');
 const HELPER = join(PACKAGE_DIRECTORY, 'native/build/krg-account');
+
+interface AccessLists {
+  readonly users: readonly string[];
+  readonly guests?: readonly string[] | undefined;
+}
 
 const lookups = new Map<number, { readonly untilMs: number; readonly names: Promise<AccountNames> }>();
 const lastKnown = new Map<number, AccountNames>();
@@ -45,14 +52,32 @@ export async function isUserListed(list: readonly string[], uid: number): Promis
   return isInAccountList(list, names);
 }
 
-/** Returns a refusal unless the user may use krg on this node, according to `access.users`. Root always may. */
+/**
+ * Returns a refusal unless the user may use krg on this node. Root always may. The refusal says how the
+ * administrator admits the user.
+ *
+ * @param key `guests` for a user whom another node has admitted, and who runs or controls processes here
+ */
 export async function whyNotListed(
-  { access, node }: Pick<Config, 'access' | 'node'>,
+  { access, node }: Pick<Config, 'node'> & { readonly access: AccessLists },
   uid: number,
+  key: 'users' | 'guests' = 'users',
 ): Promise<Refusal | undefined> {
-  return uid === 0 || (await isUserListed(access.users, uid))
-    ? undefined
-    : refusal('user-not-listed', { user: lastKnown.get(uid)?.name ?? String(uid), node: node.name });
+  const list = access[key] ?? access.users;
+  if (uid === 0 || isInAccountList(list, unnamed(uid))) return undefined;
+  let names: AccountNames;
+  try {
+    names = await lookUpAccountNames(uid);
+  } catch (error) {
+    return refusal('account-unknown', { uid, node: node.name, error: (error as Error).message });
+  }
+  if (isInAccountList(list, names)) return undefined;
+  const user = names.name ?? String(uid);
+  const step =
+    names.name !== undefined && list.includes(`@${USER_GROUP}`)
+      ? `run \`${admissionCommand(user, hasUserGroup())}\``
+      : `add "${user}" to access.${access[key] === undefined ? 'users' : key} in /etc/krg/krg.toml, and to run \`sudo systemctl reload krgd\``;
+  return refusal('user-not-listed', { user, node: node.name, step });
 }
 
 /**
@@ -63,6 +88,10 @@ export function isUserListedNow(list: readonly string[], uid: number): boolean {
   if (list.length === 0 || list.includes(EVERYBODY)) return list.length > 0;
   void lookUpAccountNames(uid).catch(() => undefined);
   return isInAccountList(list, lastKnown.get(uid) ?? unnamed(uid));
+}
+
+function hasUserGroup(): boolean {
+  return existsSync('/etc/group') && `\n${readFileSync('/etc/group', 'utf8')}`.includes(`\n${USER_GROUP}:`);
 }
 
 function unnamed(uid: number): AccountNames {

@@ -1,9 +1,9 @@
 // Decides whether this node may run a process for a user from another node, or restart one from a checkpoint:
-// `access.users` must list the user, PAM must accept the account, and the process's group IDs must not denote
+// `access.guests` or `access.users` must list the user, PAM must accept the account, and the process's group IDs must not denote
 // other groups here. No ID may be a subordinate ID here. The helper krg-account queries PAM and the name
 // service switch.
 //
-// A UID without an account on this node passes, unless `access.users` excludes it. Nodes that only compute,
+// A UID without an account on this node passes, unless that list excludes it. Nodes that only compute,
 // such as netboot machines, have no accounts, and such a UID owns nothing on the node.
 import { join } from 'node:path';
 import { refusal, type Refusal } from '../../../proto/errors';
@@ -80,7 +80,7 @@ export async function whyAccountRefused(
   namesAtHome?: ReportedGroupNames,
 ): Promise<Refusal | undefined> {
   if (uid === 0) return undefined;
-  const unlisted = await whyNotListed(config, uid);
+  const unlisted = await whyNotListed(config, uid, namesAtHome === undefined ? 'users' : 'guests');
   if (unlisted !== undefined) return unlisted;
   const node = config.node.name;
   const gids = namesAtHome === undefined ? [] : [gid, ...groups];

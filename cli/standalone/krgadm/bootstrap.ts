@@ -29,6 +29,8 @@ export interface BootstrapOptions {
   };
   /** For a new cluster: the maximum number of nodes, which cannot be changed later. */
   readonly size?: ClusterSize;
+  /** For a new cluster: the value of `access.users`. */
+  readonly users?: readonly string[];
   /** Create a rootless agent for the calling user instead of a node for the whole machine. */
   readonly user?: boolean;
 }

@@ -5,6 +5,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, realpathSync, rmSync, st
 import { dirname, join, resolve } from 'node:path';
 import { withAgent } from '../connection';
 import { CA_KEY, confirmKeyDeletion } from './ca-key';
+import { createUserGroup } from './first-users';
 import { missingFolders, installFiles, readManifest, removeFiles } from './install-files';
 import {
   agentCommandLine,
@@ -91,6 +92,7 @@ async function installUnder(root: string, options: InstallOptions, terminal: Ter
     `installed ${installed.value.files.length} files under ${underRoot(root, '/usr/local')}: systemd units, logind, tmpfiles and sysctl settings, man pages and bash completion; the PAM service is ${underRoot(root, PAM_FILE)}\n`,
   );
   if (root !== '/') return 0;
+  createUserGroup();
   warnAboutUsersFiles(terminal);
   activateInstallation(terminal);
   return 0;

@@ -5,13 +5,14 @@ import { hostname, networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 import { readClusterSize } from '../../../proto/pid';
-import { AUTOMATIC, isAutomaticName } from '../../../proto/automatic-modes';
+import { isAutomaticName } from '../../../proto/automatic-modes';
 import { runBootstrap, type BootstrapOptions, type CreatedNode } from './bootstrap';
 import { userDirectory } from '../../../proto/user-directory';
 import { CA_KEY, confirmKeyDeletion } from './ca-key';
 import { withAgent } from '../connection';
 import { countOnline } from '../../format/node-table';
 import { reportProblems } from './doctor';
+import { chooseUsers, createUserGroup, describeUsers } from './first-users';
 import { install } from './install';
 import { joinCommand, readToken, withToken } from './join-token';
 import { needsInstalling, startService } from './service';
@@ -28,6 +29,8 @@ export interface InitOptions {
 
 export interface CreateClusterOptions extends InitOptions {
   readonly maxNodes?: string;
+  /** The entries of `access.users`, separated by commas. */
+  readonly users?: string;
 }
 
 export interface JoinOptions extends InitOptions {
@@ -44,15 +47,14 @@ const PORT = 7700;
 const AUTHORITY = /^[\w-]{43}$/;
 const REGISTERS = /^\d{1,2}(\+\d{1,2})*$/;
 const JOIN_PORT = 7701;
-const TOKEN_HOURS = 24; // long enough to run the join command on every machine
+const TOKEN_HOURS = 24;
 const PEER_WAIT_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 100;
-const AUTOMATIC_MIGRATION_NOTICE = `Automatic migration is on:
-  - CPU-intensive processes that users start from a login session, cron or at migrate to less
-    loaded nodes.
-  - Processes started by root migrate only when launched with krgrun.
-  - A migrated process dies if the node that runs it, or its home node, fails.
-  - To migrate only programs launched with krgrun, run: krgadm scheduler automatic opt-in`;
+const AUTOMATIC_MIGRATION_NOTICE = `A program migrates only if you offer it, with krgrun, krgcapset, krgsh or migrate.
+A migrated process dies if the node that runs it, or its home node, fails.
+To balance the CPU-intensive programs of all login sessions too, run:
+
+  sudo krgadm scheduler automatic sessions`;
 
 /** Creates a cluster, and prints the command with which other machines join. */
 export async function init(options: CreateClusterOptions, terminal: Terminal): Promise<number> {
@@ -60,9 +62,16 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
   if (address === undefined) return reportRefusal(refusal('no-local-address'), terminal);
   const size = readClusterSize(options.maxNodes ?? '63');
   if (!size.ok) return reportRefusal(size.error, terminal);
+  if (options.user === true && options.users !== undefined)
+    return reportRefusal(refusal('user-list-for-rootless'), terminal);
+  const users = chooseUsers(options.users, process.env);
+  if (!users.ok) return reportRefusal(users.error, terminal);
   const installStatus = await installIfNeeded(options, terminal);
   if (installStatus !== 0) return installStatus;
-  const created = await createNode({ ...options, address }, terminal, { size: size.value });
+  const created = await createNode({ ...options, address }, terminal, {
+    size: size.value,
+    users: users.value,
+  });
   if (!created.ok) return reportRefusal(created.error, terminal);
   if (options.user === true)
     return printRootlessHint(
@@ -71,21 +80,26 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
       'run `krgadm token create` to get the join command for other machines',
       terminal,
     );
-  const { name, port } = created.value;
+  return startCluster(created.value, users.value, terminal);
+}
+
+// Starts the first node's agent, and prints how to admit more users, programs and machines.
+async function startCluster(
+  { name, address, port }: CreatedNode,
+  users: readonly string[],
+  terminal: Terminal,
+): Promise<number> {
+  const hasGroup = createUserGroup();
   terminal.print(
     `Created a new cluster: ${name} (${address}:${port}) is node 1.\n  Configuration:  /etc/krg/krg.toml\n  Authority key:  /etc/krg/authority/key.pem (keep it secret: it can add and remove nodes)\n  Back it up with \`krgadm ca backup FILE\`.\n`,
   );
   if (!(await startAgent(terminal))) return 1;
   await reportProblems(false, terminal);
-  const set = await withAgent((agent) =>
-    agent.scheduler({ node: '', settings: [{ name: AUTOMATIC, value: 'sessions' }] }),
-  );
-  if (!set.ok) return reportRefusal(set.error, terminal);
-  terminal.print(`\n${AUTOMATIC_MIGRATION_NOTICE}\n\n`);
+  terminal.print(`\n${describeUsers(users, hasGroup)}\n\n${AUTOMATIC_MIGRATION_NOTICE}\n\n`);
   const token = await withAgent((agent) => agent.createToken({ hours: TOKEN_HOURS }));
   if (!token.ok) return reportRefusal(token.error, terminal);
   terminal.print(
-    `To add a node, run this as root on the other machine within ${TOKEN_HOURS} hours:\n\n  ${withToken(joinCommand(token.value.address), token.value.token)}\n\nList the nodes with \`krgadm nodes\`. Get a new token with \`krgadm token create\`.\n`,
+    `To add a node, run this as root on the other machine within ${TOKEN_HOURS} hours:\n\n  ${withToken(joinCommand(token.value.address), token.value.token)}\n\nThe token admits one machine. For more machines, run \`sudo krgadm token create --uses COUNT\`.\nList the nodes with \`krgadm nodes\`.\n`,
   );
   return 0;
 }
@@ -112,6 +126,7 @@ export async function join(seedAddress: string, options: JoinOptions, terminal: 
       terminal,
     );
   const { id, name, address, port } = created.value;
+  createUserGroup();
   terminal.print(`Joined the cluster: ${name} (${address}:${port}) is node ${id}.\n`);
   if (!(await startAgent(terminal))) return 1;
   const status = await awaitPeers(name, terminal);

@@ -107,6 +107,10 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
       '--max-nodes <63|127|255>',
       'maximum number of node IDs, fixed for the life of the cluster (default: 63); more nodes leave fewer PIDs for each',
     )
+    .option(
+      '--users <list>',
+      "who may use krg, such as 'ann,@staff' or '*' (default: the user who ran sudo, and the group krg)",
+    )
     .action((options: CreateClusterOptions) => selectVerb(() => init(options, terminal)));
 
   addNodeOptions(
@@ -143,7 +147,7 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
     .command('create')
     .description('create a token and print the join command')
     .option('--hours <hours>', 'lifetime of the token (default: 24)')
-    .option('--uses <count>', 'number of machines to admit (default: 16, or 4 with --user)')
+    .option('--uses <count>', 'number of machines to admit (default: 1)')
     .option('--once', 'admit only one machine, like --uses 1')
     .option(
       '--user <user>',
