@@ -1,7 +1,8 @@
 # Instrumented builds for the tests, included by the Makefile. Each has its own folder below build/.
 #
-#   make sanitized   build/sanitized: a replacement for build/ with AddressSanitizer and UndefinedBehaviorSanitizer,
-#                    and each fuzz target as a program that replays its corpus (scripts/test-sanitized)
+#   make sanitized   build/sanitized: a replacement for build/ with AddressSanitizer and UndefinedBehaviorSanitizer
+#                    (scripts/test-sanitized)
+#   make replayers   adds each fuzz target to build/sanitized, as a program that replays its corpus
 #   make fuzzers     build/fuzzers: the fuzz targets with libFuzzer and coverage counters; needs clang (scripts/fuzz)
 SANITIZERS := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
@@ -13,12 +14,14 @@ UNSANITIZED_PROGRAMS := command init kexec krgrun lab-enter lab-switch nsenter p
 UNSANITIZED_FILES := $(foreach p,$(UNSANITIZED_PROGRAMS),$(call name,$(p))) $(PRELOADS) $(ADDONS) $(BUILD)/bin
 
 sanitized: all
-	$(MAKE) BUILD=build/sanitized VARIANT=sanitized sanitized-programs fuzz-targets
+	$(MAKE) BUILD=build/sanitized VARIANT=sanitized sanitized-programs
 	cp -a $(UNSANITIZED_FILES) build/sanitized/
+replayers: sanitized
+	$(MAKE) BUILD=build/sanitized VARIANT=sanitized fuzz-targets
 fuzzers:
 	$(MAKE) BUILD=build/fuzzers VARIANT=fuzzers CC=clang fuzz-targets build/fuzzers/node-bridge
 sanitized-programs: $(foreach p,$(filter-out $(UNSANITIZED_PROGRAMS),$(PROGRAMS)),$(call name,$(p)))
-.PHONY: sanitized fuzzers sanitized-programs fuzz-targets
+.PHONY: sanitized replayers fuzzers sanitized-programs fuzz-targets
 
 ifdef VARIANT
 # The sanitizers replace the checks of _FORTIFY_SOURCE, and change which warnings the compiler can find.

@@ -1,10 +1,9 @@
 #!/usr/bin/env node
-// Assigns each test file to a tier and to a stage of scripts/test. Usage: tiers.cjs quick|rest|full STAGE prints
-// the files. A new end-to-end test needs no entry here: by default, a file runs only in the full tier, and only
-// with privileges.
+// Assigns each test file to a tier and to a stage of scripts/test. Usage: tiers.cjs TIER STAGE prints the files.
+// A new end-to-end test needs no entry here: by default, a file runs in the tier "rest", and only with privileges.
 'use strict';
 
-const { readdirSync } = require('node:fs');
+const { globSync } = require('node:fs');
 const path = require('node:path');
 
 /**
@@ -44,10 +43,10 @@ const UNPRIVILEGED =
  * keep all CPUs busy, need one of the kernel's few slots for a BPF hook, or block other readers of /proc.
  */
 const ALONE =
-  /^test\/(cluster\/.*\/(balancing|distant-fork|latency|agent-priority|directory-locks|soak|tasks-balance)|security\/(lingering-proc-reads|locked-last-close|stalled-exec))[.]test[.]ts$/;
+  /^test\/(cluster\/.*\/(balancing|distant-fork|latency|agent-priority|directory-locks|tasks-balance)|security\/(lingering-proc-reads|locked-last-close|stalled-exec))[.]test[.]ts$/;
 
 /**
- * The tests that the full tier runs a second time, with the sanitized build of the C programs: the integration
+ * The tests that CI runs with the sanitized build of the C programs instead of the ordinary build: the integration
  * tests of those programs, and lab tests for the programs that work only with an agent.
  */
 const SANITIZED = [
@@ -84,27 +83,35 @@ const SANITIZED = [
   'security/free-space',
 ].map((name) => `test/${name}.test.ts`);
 
-/** Returns the stage that runs `file`, a path relative to the repository. No tier runs the stage "machines". */
+/** The sanitized tests that check memory use, which is possible only in the ordinary build. */
+const REPEATED_IN_RELEASE = ['test/integration/homefs.test.ts', 'test/integration/netproxy.test.ts'];
+
+/** Returns the stage that runs `file`, a path relative to the repository. */
 function stageOf(file) {
   if (/^test\/(unit\/|sim\/|[^/]*$)/.test(file)) return 'unit';
-  if (/^test\/(machines|release)\//.test(file)) return 'machines';
+  if (file.startsWith('test/machines/')) return 'machines';
+  if (SANITIZED.includes(file)) return 'sanitized';
   return ALONE.test(file) ? 'alone' : 'end-to-end';
 }
 
 /** Returns whether `file` needs root, CRIU or the native build. */
 const needsPrivileges = (file) => stageOf(file) !== 'unit' && !UNPRIVILEGED.test(file);
 
-/** Returns the test files that `tier` runs in `stage`. The tiers "quick" and "rest" partition the tier "full". */
+/** Returns the tier of `file`: "quick", "rest" or "release". */
+function tierOf(file) {
+  if (/^test\/(machines|release)\//.test(file)) return 'release';
+  return !needsPrivileges(file) || QUICK.includes(file) ? 'quick' : 'rest';
+}
+
+/** Returns the test files that `tier` runs in `stage`. The tier "full" consists of "quick" and "rest". */
 function filesOf(tier, stage) {
-  if (stage === 'sanitized') return tier === 'quick' ? [] : SANITIZED;
-  const isQuick = (file) => !needsPrivileges(file) || QUICK.includes(file);
-  return readdirSync(path.join(__dirname, '../../test'), { recursive: true })
-    .map((name) => `test/${name}`)
-    .filter((file) => file.endsWith('.test.ts') && stageOf(file) === stage)
-    .filter((file) => tier === 'full' || isQuick(file) === (tier === 'quick'))
+  const tiers = tier === 'full' ? ['quick', 'rest'] : [tier];
+  return globSync('test/**/*.test.ts', { cwd: path.join(__dirname, '../..') })
+    .filter((file) => stageOf(file) === stage && tiers.includes(tierOf(file)))
+    .concat(tier === 'release' && stage === 'end-to-end' ? REPEATED_IN_RELEASE : [])
     .sort();
 }
 
-module.exports = { QUICK, filesOf, needsPrivileges };
+module.exports = { QUICK, SANITIZED, REPEATED_IN_RELEASE, filesOf, needsPrivileges };
 
 if (require.main === module) process.stdout.write(filesOf(process.argv[2], process.argv[3]).join('\n'));

@@ -2,10 +2,10 @@
 // long version, which also checks the agents for memory leaks.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Lab } from '../../helpers/lab';
-import { pidOf, scratchDirectory } from '../../helpers/migration';
-import { agentRssKib, connectTo } from '../../helpers/node-client';
-import { sharedLab } from '../../helpers/shared-lab';
+import type { Lab } from '../helpers/lab';
+import { pidOf, scratchDirectory } from '../helpers/migration';
+import { agentRssKib, connectTo } from '../helpers/node-client';
+import { sharedLab } from '../helpers/shared-lab';
 
 const LONG = process.env['KRG_LONG'] !== undefined;
 const MIGRATION_COUNT = LONG ? 1000 : 20;
@@ -32,7 +32,7 @@ test(
   `survives ${MIGRATION_COUNT} consecutive migrations without harming the program or growing the agents`,
   async () => {
     const stop = join(scratch.path, 'stop');
-    const script = `python3 ${join(__dirname, '../../fixtures/steady.py')} ${stop} | { n=0; while read -r a b; do case $a in end) echo "end $b";; *) n=$((n + 100)); [ $a = $n ] || echo "$a instead of $n";; esac; done; }; echo status \${PIPESTATUS[0]}`;
+    const script = `python3 ${join(__dirname, '../fixtures/steady.py')} ${stop} | { n=0; while read -r a b; do case $a in end) echo "end $b";; *) n=$((n + 100)); [ $a = $n ] || echo "$a instead of $n";; esac; done; }; echo status \${PIPESTATUS[0]}`;
     const running = lab.spawn('n1', ['bash', '-c', script], { stdin: '' });
     const pid = await pidOf(lab, 'python3');
     const agent = connectTo(lab, 'n1');

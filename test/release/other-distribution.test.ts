@@ -4,8 +4,8 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
+import { startLab, type Lab } from '../helpers/lab';
+import { eventually, migrateTo, locateProcess } from '../helpers/migration';
 
 const SUITES = ['trixie', 'bookworm']; // at least one differs from the test machine's
 const FETCH_TIMEOUT_MS = 1_800_000;

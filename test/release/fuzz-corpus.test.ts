@@ -9,7 +9,7 @@ const ROOT = join(__dirname, '../..');
 
 // One compiler at a time, because other test files run concurrently.
 beforeAll(() => {
-  execFileSync('make', ['-s', '-C', join(ROOT, 'native'), 'sanitized']);
+  execFileSync('make', ['-s', '-C', join(ROOT, 'native'), 'replayers']);
 }, 900_000);
 
 test('the sanitized build has every library of the normal build', () => {

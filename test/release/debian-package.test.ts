@@ -3,13 +3,13 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { startLab, type Lab } from '../../helpers/lab';
-import { canBundleNode } from '../../helpers/packaging';
-import { migrateTo, pidOf, scratchDirectory, locateProcess } from '../../helpers/migration';
-import { refusalText } from '../../helpers/refusal-matchers';
-import { parseJoinCommand } from '../../helpers/join-command';
+import { startLab, type Lab } from '../helpers/lab';
+import { canBundleNode } from '../helpers/packaging';
+import { migrateTo, pidOf, scratchDirectory, locateProcess } from '../helpers/migration';
+import { refusalText } from '../helpers/refusal-matchers';
+import { parseJoinCommand } from '../helpers/join-command';
 
-const ROOT = join(__dirname, '../../..');
+const ROOT = join(__dirname, '../..');
 const STOP_AGENT = 'agent=$(pgrep -ox krgd); kill $agent && while [ -e /proc/$agent ]; do sleep 0.1; done';
 const scratch = scratchDirectory();
 let lab: Lab;

@@ -1,11 +1,11 @@
 // A slice of the conformance suite (docs/development/conformance.md), and a check that the suite notices each
 // kind of difference. The slice must give the same result on a busy machine, so the slice has only tests
 // without deadlines, and migrates between tests.
-import { ALLOWED_DIFFERENCES } from '../../conformance/allowed-differences';
-import { compareRuns, failuresOf, formatComparison, REMOTE_MODES } from '../../conformance/compare';
-import { missingPackages } from '../../conformance/modules';
-import { HANG_TIMEOUT_MS, runModule } from '../../conformance/run-module';
-import { startLab, type Lab } from '../../helpers/lab';
+import { ALLOWED_DIFFERENCES } from '../conformance/allowed-differences';
+import { compareRuns, failuresOf, formatComparison, REMOTE_MODES } from '../conformance/compare';
+import { missingPackages } from '../conformance/modules';
+import { HANG_TIMEOUT_MS, runModule } from '../conformance/run-module';
+import { startLab, type Lab } from '../helpers/lab';
 
 /** Each module with the number of tests between two migrations. */
 const SLICE: ReadonlyArray<[string, number]> = [
