@@ -26,7 +26,6 @@ import { calibrate } from './scheduling/balancing/cpu-benchmark';
 import { CapabilityStore } from './migration/trees/capability-store';
 import { whyAccountRefused } from './platform/native/account-check';
 import { CallerCheck } from './migration/trees/caller-check';
-import { limitCgroupDepth } from './platform/linux/cgroup-depth';
 import { Cgroups } from './platform/linux/cgroups';
 import { setProgramStarter } from './platform/linux/child-process';
 import { Checkpoints } from './checkpoint/checkpoints';
@@ -47,13 +46,10 @@ import { DepartureImages } from './migration/common/departure-images';
 import { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
 import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
-import { loadInterfaceList } from './platform/linux/local-addresses';
-import { IdentificationBudget } from './platform/linux/identification-budget';
 import { RefreshLimit } from './platform/linux/refresh-limit';
 import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
 import { installNodeWorkarounds } from './cluster/rpc/node-workarounds';
 import { loadCertificateFilter } from './platform/native/certificate-filter';
-import { startLingerBreaker } from './platform/native/linger-breaker';
 import { Dispatcher, endpointDirectory } from './platform/native/dispatcher';
 import { DialingHelpers } from './cluster/rpc/data-route';
 import { resolveAddress } from './cluster/rpc/numeric-address';
@@ -172,13 +168,10 @@ export async function startRootAgent(
 ): Promise<() => Promise<void>> {
   loadCertificateFilter(nativeDirectory); // before the first TLS context
   installNodeWorkarounds();
-  loadInterfaceList(nativeDirectory);
-  startLingerBreaker(nativeDirectory);
   const node = await openNode(liveConfig.config, nativeDirectory);
   const components = buildComponents(node);
   const reservedPids = await recover(components);
   limitWaitsForExec();
-  node.table.budget = new IdentificationBudget(() => performance.now());
   node.table.refreshLimit = new RefreshLimit(() => performance.now());
   const stopServing = await serve(components, reservedPids, liveConfig, onRemoved, extendStopTimeout);
   return async () => {
@@ -205,14 +198,9 @@ async function openNode(config: Config, nativeDirectory: string) {
   pidCursor.start(); // before starting helpers, so that their PIDs are in this node's range
   // keep the PIDs of checkpointed jobs free
   pidCursor.avoid(openJobStore(config.paths).neededPids(readBootId()));
-  const hasPrivateProcfs = loadProcReader(nativeDirectory, (pid) =>
-    member.log.warn(
-      { pid },
-      'a process is stalled inside execve or close, or too slow to inspect; check its file systems and mounts',
-    ),
+  loadProcReader(nativeDirectory, (pid) =>
+    member.log.warn({ pid }, 'a process is stalled inside execve or close; check its file systems'),
   );
-  if (!hasPrivateProcfs)
-    member.log.warn('cannot mount a private procfs; a user may be able to stall the agent');
   loadSchedulingPolicy(nativeDirectory);
   setProgramStarter(new Spawner(nativeDirectory, undefined, member.log).start);
   const nativeSockets = new NativeSockets(nativeDirectory, config.paths.state, member.log);
@@ -225,7 +213,6 @@ async function openNode(config: Config, nativeDirectory: string) {
   const table = new ProcessTable(nativeDirectory, config.node.id);
   table.setGuestNamespace(guestNamespace.pidNamespace);
   const cgroups = new Cgroups();
-  limitCgroupDepth(member.log);
   return {
     ...member,
     nativeDirectory,

@@ -35,8 +35,6 @@ export interface RunnerOptions extends Pick<SpawnOptions, 'env' | 'detached'> {
    * GiB.
    */
   readonly freeBytes?: () => number;
-  /** Runs the handling of each chunk from the runner, for a caller that measures the time. */
-  readonly handle?: (work: () => void) => void;
 }
 
 type RunnerEvents = { [Type in keyof FromRunner]: [FromRunner[Type]] } & {
@@ -60,7 +58,6 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     variablePrefix = '',
     stdio = ['inherit', 'inherit', 'inherit'],
     freeBytes,
-    handle = (work) => work(),
     env = process.env,
     ...options
   }: RunnerOptions = {}) {
@@ -81,7 +78,7 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     this.channel = this.process.stdio[3] as Socket;
     this.reader = new MessageReader<FromRunner>(freeBytes, MAX_RUNNER_JSON_BYTES, acceptRunnerFields);
     this.channel.on('data', (chunk: Buffer) =>
-      handle(() => this.parseMessages(chunk).forEach((message) => this.emitMessage(message))),
+      this.parseMessages(chunk).forEach((message) => this.emitMessage(message)),
     );
     this.channel.on('error', ignoreError); // the process has died, which `exit` reports
     this.process.on('error', this.reportError).on('close', this.reportExit);

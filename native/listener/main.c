@@ -2,8 +2,7 @@
  * krg-listener [SOCKET...]: identifies local peers for the agent (krgd), because Node.js cannot query
  * SO_PEERCRED. The program accepts connections on the given world-accessible Unix sockets, and connects to
  * abstract addresses on the agent's request. Each connection is passed to the agent over the Node.js IPC
- * channel, together with the peer's UID, GID, PID and identity in /proc. Before Linux 6.16, the agent gets
- * a connection to a socket guard (guards.h) instead of a user's connection.
+ * channel, together with the peer's UID, GID, PID and identity in /proc.
  *
  * Calling getsockopt through an FFI library (koffi) would cost the agent 1 MB of private memory; this program
  * needs 12 KiB.
@@ -13,9 +12,7 @@
 #include "lib/privileges.h"
 #include "lib/root-socket.h"
 #include "lib/shared-descriptor.h"
-#include "lib/socket-guard.h"
 #include "lib/syscall-filter.h"
-#include "listener/guards.h"
 #include "listener/netns.h"
 #include "listener/peer-identity.h"
 
@@ -51,15 +48,13 @@ struct listener {
     bool awaits_ack;
 };
 
-static bool uses_guards;
-
 static int listen_public(const char *path) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     if (strlen(path) >= sizeof address.sun_path) die(EXIT_USAGE, "%s: socket path is too long", path);
     strcpy(address.sun_path, path);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) die(EXIT_REFUSED, "cannot create a socket: %m");
-    disable_fd_passing(fd); /* the agent would block while it discards a socket with SO_LINGER */
+    disable_fd_passing(fd); /* any user can connect, and discarding a passed descriptor can block */
     if (unlink(path) != 0 && errno != ENOENT) die(EXIT_REFUSED, "cannot replace %s: %m", path);
     if (bind(fd, (struct sockaddr *)&address, sizeof address) != 0 || chmod(path, 0666) != 0 ||
         listen(fd, LISTEN_BACKLOG) != 0)
@@ -70,16 +65,15 @@ static int listen_public(const char *path) {
 /* The `socket` of a connection that this program has opened on the agent's request. */
 enum { OUTGOING = MAX_SOCKETS };
 
-/* `socket` is the index of the listening socket, or OUTGOING. The agent gets a copy of `agent_end`. */
-static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer,
-                            int agent_end) {
+/* `socket` is the index of the listening socket, or OUTGOING. */
+static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer) {
     const struct peer_identity identity =
         socket == OUTGOING ? (struct peer_identity){0} : identify_peer(connection, peer->pid);
     send_ipc_frame(channel, FRAME_IPC_CONNECTION,
                    CONTROL(passed_connection, .socket = (uint32_t)socket, .uid = peer->uid, .gid = peer->gid,
                            .pid = peer->pid, .proc_inode = identity.proc_inode,
                            .socket_inode = identity.socket_inode),
-                   agent_end);
+                   connection);
 }
 
 /*
@@ -91,14 +85,8 @@ static bool pass_with_credentials(int channel, nfds_t socket, int connection) {
     socklen_t size = sizeof peer;
     bool has_credentials =
         getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && size == sizeof peer;
-    /*
-     * A helper that root started gets no guard. The helper must be able to read a frame as soon as the agent
-     * has written the frame, or a later request on another socket could arrive first (drain_agent_frames).
-     */
-    const bool is_guarded = uses_guards && !(has_credentials && is_root_peer(&peer));
-    const int agent_end = is_guarded ? guard_connection(connection) : connection;
-    if (has_credentials) send_connection(channel, socket, connection, &peer, agent_end);
-    close(agent_end);
+    if (has_credentials) send_connection(channel, socket, connection, &peer);
+    close(connection);
     return has_credentials;
 }
 
@@ -140,8 +128,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 _Noreturn static void serve(struct listener *listener) {
     for (nfds_t next_index = 0;;) {
         nfds_t count = listener->awaits_ack ? 1 : listener->count;
-        if (poll_and_reap(listener->pollfds, count) < 0 && errno != EINTR)
-            die(EXIT_REFUSED, "cannot wait: %m");
+        if (poll(listener->pollfds, count, -1) < 0 && errno != EINTR) die(EXIT_REFUSED, "cannot wait: %m");
         if (listener->pollfds[0].revents != 0 &&
             receive_ipc_frames(listener->pollfds[0].fd, handle_agent_frame, listener))
             listener->awaits_ack = false;
@@ -168,10 +155,6 @@ static void confine(bool has_pidfds) {
     static const struct syscall_rule OLD_KERNEL_RULES[] = {
         /* identify_peer() before Linux 6.5. */
         ALLOW_IF(ioctl, 1, SIOCGSKNS), ALLOW_IF_BOTH(socket, 0, AF_NETLINK, 2, NETLINK_SOCK_DIAG), ALLOW(recvfrom),
-        /* The socket guards before Linux 6.16. */
-        ALLOW_FORK, ALLOW_IF(socketpair, 0, AF_UNIX), ALLOW(close_range), ALLOW_IF(prctl, 0, PR_SET_NAME),
-        ALLOW(recvmsg), ALLOW(sendto), ALLOW(shutdown),
-        ALLOW(capget), ALLOW(capset), ALLOW_IF(prctl, 0, PR_SET_NO_NEW_PRIVS), ALLOW(seccomp),
     };
     /* clang-format on */
     struct syscall_rule rules[(sizeof RULES + sizeof OLD_KERNEL_RULES) / sizeof *RULES];
@@ -179,7 +162,7 @@ static void confine(bool has_pidfds) {
     if (!keep_capabilities(1 << CAP_SETGID | 1 << CAP_SYS_PTRACE | 1 << CAP_SYS_ADMIN |
                            (has_pidfds ? 0 : 1 << CAP_NET_ADMIN)))
         die(EXIT_REFUSED, "cannot drop capabilities: %m");
-    if (!(uses_guards ? ALLOW_ONLY_SYSCALLS(rules) : ALLOW_ONLY_SYSCALLS(RULES)))
+    if (!(has_pidfds ? ALLOW_ONLY_SYSCALLS(RULES) : ALLOW_ONLY_SYSCALLS(rules)))
         die(EXIT_REFUSED, "%s", failure());
 }
 
@@ -193,8 +176,6 @@ int main(int argc, char **argv) {
     for (int i = 1; i < argc; i++)
         listener.pollfds[i] = (struct pollfd){.fd = listen_public(argv[i]), .events = POLLIN};
     listener.count = (nfds_t)argc;
-    uses_guards = needs_socket_guard(listener.pollfds[0].fd);
-    if (uses_guards) prepare_guards();
     confine(has_peer_pidfds(listener.pollfds[0].fd));
     if (argc > 1) send_ipc_frame(listener.pollfds[0].fd, FRAME_IPC_READY, NULL, -1);
     serve(&listener);

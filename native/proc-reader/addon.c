@@ -1,6 +1,6 @@
 /*
  * krg-proc-reader.node is a Node.js addon that reads files and links in /proc/PID synchronously, but without
- * waiting for the process. A user can make such a read wait indefinitely in three ways:
+ * waiting for the process. Such a read can wait indefinitely in three ways:
  *
  * - A process holds its exec_update_lock during execve(2), and can keep the lock for any time, for example
  *   while it closes a file on a FUSE file system that does not respond. On Linux 6.1 and 6.12, stat, io, auxv
@@ -23,7 +23,6 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/mount.h>
 #include <poll.h>
 #include <pthread.h>
 #include <sched.h>
@@ -34,7 +33,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -61,30 +59,13 @@ enum outcome { ANSWERED, BLOCKED, EXITED };
  */
 static pthread_mutex_t lock;
 static char program[PATH_MAX];
-static int private_procfs; /* -1 if the process may not mount one */
-static int procfs;         /* `private_procfs`, or else the shared /proc */
 static struct reader current;
 static struct abandoned_reader *abandoned;
 static time_t reaped_at_s;
 static struct reply reply;
 
-/* Returns a new instance of procfs without a mount point, or -1. See private-procfs.ts. */
-static int mount_procfs(void) {
-    const int context = (int)syscall(SYS_fsopen, "proc", FSOPEN_CLOEXEC);
-    const bool is_created = syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING, "subset", "pid", 0) == 0 &&
-                            syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0;
-    const int root = is_created ? (int)syscall(SYS_fsmount, context, FSMOUNT_CLOEXEC, MOUNT_ATTR_RDONLY) : -1;
-    close(context);
-    if (root < 0) return -1;
-    /* Stays open to pin the path in the shared /proc, whose lookup then needs no directory lock. */
-    char link[32];
-    snprintf(link, sizeof link, "/proc/self/fd/%d", root);
-    open(link, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    return root;
-}
-
 static bool identify(const char *directory, struct stat *identity) {
-    return fstatat(procfs, relative_to_proc(directory), identity, AT_SYMLINK_NOFOLLOW) == 0;
+    return lstat(directory, identity) == 0;
 }
 
 /* The program has the addon's path without the extension. */
@@ -93,8 +74,6 @@ __attribute__((constructor)) static void initialize(void) {
     pthread_mutexattr_init(&attributes);
     pthread_mutexattr_setprotocol(&attributes, PTHREAD_PRIO_INHERIT);
     pthread_mutex_init(&lock, &attributes);
-    private_procfs = mount_procfs();
-    procfs = private_procfs >= 0 ? private_procfs : open("/proc", O_PATH | O_CLOEXEC);
     Dl_info addon;
     if (dladdr(&lock, &addon) != 0)
         snprintf(program, sizeof program, "%.*s", (int)(strlen(addon.dli_fname) - strlen(".node")),
@@ -107,7 +86,6 @@ static pid_t spawn_reader(int input, int output) {
     posix_spawn_file_actions_t actions;
     posix_spawn_file_actions_init(&actions);
     const bool is_started =
-        posix_spawn_file_actions_addfchdir_np(&actions, procfs) == 0 &&
         posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO) == 0 &&
         posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO) == 0 &&
         posix_spawn(&pid, program, &actions, NULL, (char *[]){program, NULL}, environ) == 0;
@@ -147,8 +125,8 @@ static bool start_reader(void) {
     close(requests[0]);
     close(replies[1]);
     char path[64];
-    snprintf(path, sizeof path, "%d/stat", current.pid);
-    if (current.pid != 0 && (current.stat = openat(procfs, path, O_RDONLY | O_CLOEXEC)) >= 0) return true;
+    snprintf(path, sizeof path, "/proc/%d/stat", current.pid);
+    if (current.pid != 0 && (current.stat = open(path, O_RDONLY | O_CLOEXEC)) >= 0) return true;
     abandon_reader("");
     return false;
 }
@@ -235,7 +213,7 @@ static bool get_string(napi_env environment, napi_value value, char *text, size_
  * has `directory` in a /proc. Spaces separate the paths. For each path, the buffer receives a 32-bit length
  * or negative errno, followed by that many bytes.
  *
- * Returns the reader's CPU time in microseconds, at least 1. Returns false if this read waits for a lock, if
+ * Returns true if the buffer has the result. Returns false if this read waits for a lock, if
  * an earlier read for the same process still does, or if no reader could be started. Throws an error for
  * invalid arguments.
  */
@@ -257,21 +235,13 @@ static napi_value exported_read(napi_env environment, void *call) {
     pthread_mutex_lock(&lock);
     const bool is_answered = run_request(directory, &request);
     if (is_answered) memcpy(buffer, reply.result, reply.result_bytes);
-    const uint32_t cpu_us = reply.cpu_us > 0 ? reply.cpu_us : 1;
     pthread_mutex_unlock(&lock);
-    if (is_answered) napi_create_double(environment, cpu_us, &result);
-    else napi_get_boolean(environment, false, &result);
+    napi_get_boolean(environment, is_answered, &result);
     return result;
 }
 
-/*
- * The entry point of a Node-API addon. The module's export is the function itself. The property `procfs`
- * holds the descriptor of the private procfs, and is absent if the mount has failed.
- */
+/* The entry point of a Node-API addon. The module's export is the function itself. */
 napi_value napi_register_module_v1(napi_env environment, napi_value exports) {
     napi_create_function(environment, "read", NAPI_AUTO_LENGTH, exported_read, NULL, &exports);
-    napi_value fd;
-    if (private_procfs >= 0 && napi_create_double(environment, private_procfs, &fd) == 0)
-        napi_set_named_property(environment, exports, "procfs", fd);
     return exports;
 }

@@ -3,7 +3,7 @@
  * reader if a read blocks. addon.c is the agent's side, and explains why a read can block.
  *
  * Requests arrive on stdin, and replies leave on stdout; see protocol.h. The program exits when the agent has
- * closed either pipe. The program parses none of the data. Its working directory is the agent's procfs.
+ * closed either pipe. The program parses none of the data.
  */
 #include "proc-reader/protocol.h"
 
@@ -16,14 +16,13 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { MAX_NAMES = 4096 }; /* of a directory */
 
 /* Reads a single-record file. Returns the length, or a negative errno. */
 static ssize_t read_file(const char *path, char *text, size_t capacity) {
-    int file = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC); /* a guest can lease its namespace's files */
+    int file = open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0) return -errno;
     ssize_t length = read(file, text, capacity);
     if (length < 0) length = -errno;
@@ -66,23 +65,11 @@ static void read_entries(struct request *request, struct reply *reply) {
     char *rest = NULL, *end = reply->result;
     char *path = strtok_r(request->paths, " ", &rest);
     for (int count = 0; path != NULL && count < max_count; count++, path = strtok_r(NULL, " ", &rest)) {
-        int32_t length =
-            (int32_t)READERS[request->kind](relative_to_proc(path), end + sizeof length, capacity);
+        int32_t length = (int32_t)READERS[request->kind](path, end + sizeof length, capacity);
         memcpy(end, &length, sizeof length);
         end += sizeof length + (length > 0 ? (size_t)length : 0);
     }
     reply->result_bytes = (uint32_t)(end - reply->result);
-}
-
-/* Returns the CPU time since the previous call. */
-static uint32_t take_cpu_us(void) {
-    static long long previous_us;
-    struct timespec used;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-    const long long total_us = used.tv_sec * 1000000LL + used.tv_nsec / 1000,
-                    spent_us = total_us - previous_us;
-    previous_us = total_us;
-    return (uint32_t)spent_us;
 }
 
 static bool send_reply(const struct reply *reply) {
@@ -106,12 +93,10 @@ int main(void) {
     syscall(SYS_close_range, STDERR_FILENO, ~0U, 0);
     /* The addon sends SIGCONT. Only a signal with a handler ends the last close of a lingering socket. */
     sigaction(SIGCONT, &(struct sigaction){.sa_handler = ignore_signal, .sa_flags = SA_RESTART}, NULL);
-    take_cpu_us();
     while (read(STDIN_FILENO, &request, sizeof request) > (ssize_t)sizeof request.kind) {
         request.paths[sizeof request.paths - 1] = '\0';
         if (request.kind >= KIND_COUNT) return 1;
         read_entries(&request, &reply);
-        reply.cpu_us = take_cpu_us();
         if (!send_reply(&reply)) break;
     }
     return 0;

@@ -8,7 +8,6 @@
 #include <limits.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <string.h>
 
 enum {
     MAX_ENTRIES = 64,
@@ -24,14 +23,8 @@ struct request {
     char paths[PIPE_BUF - sizeof(uint32_t)]; /* separated by spaces */
 };
 
-/* Returns a path below /proc relative to that directory, so that the path fits any instance of procfs. */
-static inline const char *relative_to_proc(const char *path) {
-    return strncmp(path, "/proc/", strlen("/proc/")) == 0 ? path + strlen("/proc/") : path;
-}
-
 /* A reply ends after `result_bytes` bytes of `result`. */
 struct reply {
     uint32_t result_bytes;
-    uint32_t cpu_us;               /* the reader's CPU time since the previous reply */
     char result[MAX_RESULT_BYTES]; /* for each path, a 32-bit length or negative errno, and then the bytes */
 };

@@ -18,7 +18,6 @@
 #include "lib/linux-calls.h"
 #include "lib/passed-descriptor.h"
 #include "lib/shared-descriptor.h"
-#include "lib/socket-guard.h"
 #include "lib/terminal-relay.h"
 
 #include <errno.h>
@@ -240,12 +239,8 @@ static void fork_under_session_leader(void) {
 
 /* Accepts the restart and permits the client to pass descriptors, which the agent's sockets refuse. */
 static bool request_streams(int caller) {
-    unsigned char frame[FRAME_HEADER_BYTES];
     enable_fd_passing(caller);
-    if (!needs_socket_guard(caller)) return send_control(caller, FRAME_RESTART_ACCEPTED, NULL);
-    /* A socket guard takes any attached descriptor as the permission. Standard input is /dev/null. */
-    write_u8(write_u32(frame, 1), FRAME_RESTART_ACCEPTED);
-    return send_with_fd(caller, frame, sizeof frame, STDIN_FILENO) == 0;
+    return send_control(caller, FRAME_RESTART_ACCEPTED, NULL);
 }
 
 bool adopt_caller_streams(int caller) {

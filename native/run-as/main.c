@@ -15,7 +15,6 @@
 #include "lib/exec-command.h"
 #include "lib/launch-spec.h"
 #include "lib/linux-calls.h"
-#include "run-as/agent-sockets.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -42,11 +41,8 @@ int main(int argc, char **argv) {
     program_name = "krg-run-as";
     if (argc < 3) die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
     const RunAs *request = UNPACK_ARGUMENTS(run_as, argv + 1, 1);
-    for (int fd = STDOUT_FILENO; fd < FIRST_UNUSED_FD; fd++) disable_fd_passing_to_parent(fd);
     enter_cgroup(request);
     ignore_signals(0);
-    /* The guards count against the limits of the task's cgroup. */
-    for (int fd = STDOUT_FILENO; fd < FIRST_UNUSED_FD; fd++) interpose_socket_guard(fd, argv);
     if (!apply_privileged_resources(request->resources) || !apply_limits(request->resources) ||
         !apply_login_uid(request->credentials, 0) || !apply_credentials(request->credentials))
         die(EXIT_REFUSED, "%s", failure());

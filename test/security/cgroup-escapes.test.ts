@@ -56,12 +56,6 @@ test.each([
   expect(stderr.match(/\[cgroup-unusable\]/g)).toHaveLength(2);
 });
 
-test('lets no user nest cgroups so deeply that reads of /proc become slow', async () => {
-  const { stdout } = await shell(`${enterService('deep')}
-    exec ${AS_USER} sh -c 'cd $service; for _ in $(seq 100); do mkdir d && cd d || break; done; pwd'`);
-  expect(stdout).toMatch(/\/slice\/deep(\/d){62}\n$/);
-});
-
 test('creates no capability record below the freeze cgroup of a failing migration', async () => {
   // The tree runs in the freeze cgroup while the agent waits for the vfork child.
   const program = `

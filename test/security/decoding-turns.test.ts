@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { connect as connectHttp, type ClientHttp2Session } from 'node:http2';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ServerDuplexStream, ServiceDefinition } from '@grpc/grpc-js';
 import { LocalService } from '../../agent/api/services/local-service';
 import type { ServiceBinding } from '../../agent/cluster/rpc/handlers';
@@ -52,37 +51,12 @@ async function connectAsUser(
 const chunkWithArguments = (count: number): Buffer =>
   TASKS['Launch']!.requestSerialize({ start: { args: Array<string>(count).fill('') } });
 
-test('decodes the chunks of concurrent launches in separate turns', async () => {
-  const turns: number[] = [];
-  let handlers = 0;
-  const session = await connectAsUser((stream) => (handlers++, stream.on('data', () => turns.push(turn))));
-  const chunk = chunkWithArguments(1);
-  const message = Buffer.concat([Buffer.from([0, 0, 0, 0, chunk.length]), chunk]);
-  const headers = { ':method': 'POST', ':path': '/krg.Tasks/Launch', 'content-type': 'application/grpc' };
-  const streams = Array.from({ length: 20 }, () => session.request(headers).on('error', () => undefined));
-  while (handlers < streams.length) await nextTurn(); // the handlers start in turns too
-  for (const stream of streams) stream.write(message);
-  while (turns.length < streams.length) await nextTurn();
-  expect(new Set(turns).size).toBe(streams.length);
-});
-
 test('limits the values of a request', async () => {
   const session = await connectAsUser();
   const launch = (count: number): Promise<unknown> =>
     callUnary(session, '/krg.Tasks/Launch', chunkWithArguments(count));
   expect(await launch(65_536)).toMatchObject({ status: 0 });
   expect(await launch(200_000)).toMatchObject({ details: 'the message has more than 120000 values' });
-});
-
-test('does not scan a request beyond the rate limit', async () => {
-  const session = await connectAsUser();
-  const malformed = Buffer.alloc(1_000_000, 0x07); // an unsupported wire type
-  const replies = await Promise.all(
-    Array.from({ length: 30 }, () => callUnary(session, '/krg.Local/Control', malformed)),
-  );
-  expect(replies).toContainEqual(
-    expect.objectContaining({ details: expect.stringContaining('rate limit') as string }),
-  );
 });
 
 const claimsWithArguments = (count: number): Buffer =>

@@ -15,7 +15,6 @@ import type {
 } from '../../../proto';
 import { failure, formatRefusal } from '../../../proto/errors';
 import { TimeSlice } from '../../platform/daemon/time-slice';
-import { KeyedTokenBuckets, type BucketLimits } from '../../platform/daemon/token-bucket';
 import { homeUidOf } from '../../platform/linux/mapped-users';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { sendSignals, setPriorities } from '../../platform/native/procctl';
@@ -48,11 +47,6 @@ const TRANSIT_TIMEOUT_MS = 3_000; // how long a request waits for its targets' f
 const UNTRUSTED_BARRIER_TIMEOUT_MS = 2_000;
 const TRANSIT_POLL_INTERVAL_MS = 50;
 const MAX_SEARCHES = 5; // a target can migrate between a search and the request that follows
-/** A search costs every node about 0.1 ms per ID, so one user can take a tenth of each agent's time. */
-const SEARCHED_IDS_PER_USER: BucketLimits = { capacity: 8192, refillPerMs: 1 };
-const TOO_MANY_SEARCHES: ControlResult = {
-  message: `too many of your PIDs need a search of all nodes. Wait 10 s, and name at most ${SEARCHED_IDS_PER_USER.capacity} PIDs at a time`,
-};
 const { ESRCH } = constants.errno;
 const NOBODY_ID = 65534;
 const NO_SUCH_PROCESS: ControlResult = { errno: ESRCH };
@@ -84,7 +78,6 @@ interface LocalTarget {
 
 export class Signals {
   readonly threadResolver: ThreadResolver;
-  private readonly searchedIds = new KeyedTokenBuckets<number>(SEARCHED_IDS_PER_USER);
 
   constructor(
     private readonly agent: Dependencies,
@@ -107,10 +100,6 @@ export class Signals {
     await awaitTurn();
     const onlyNodes = new Map(routes.map(({ target, node }) => [target, node]));
     const targets = routes.flatMap((route) => (route.failure === undefined ? [route.target] : []));
-    const doubtful = targets.filter(
-      ({ kind, id }) => kind !== 'user' && this.threadResolver.needsSearchFirst(id),
-    );
-    if (!this.admitSearch(request, doubtful.length)) return replyOf(routes.map(() => TOO_MANY_SEARCHES));
     const firstNodes = await this.findFirstNodes(targets);
     const results = new Map(
       await this.dispatch(request, targets, (target) => onlyNodes.get(target) ?? firstNodes.get(target)),
@@ -122,23 +111,11 @@ export class Signals {
     let missing = targets.filter(isMissing);
     for (let count = 0; count < MAX_SEARCHES && missing.length > 0; count++) {
       await awaitTurn();
-      const searchResults = this.admitSearch(request, missing.length)
-        ? await this.searchAndAct(request, missing)
-        : new Map(missing.map((target) => [target, TOO_MANY_SEARCHES]));
+      const searchResults = await this.searchAndAct(request, missing);
       for (const [target, result] of searchResults) results.set(target, result);
       missing = [...searchResults.keys()].filter(isMissing);
     }
     return replyOf(routes.map((route) => route.failure ?? resultOf(results, route.target)));
-  }
-
-  // Charges a search for `count` IDs to the requesting user. Returns false if the user has too few tokens.
-  private admitSearch({ actor }: ControlRequest__Output, count: number): boolean {
-    const [uid, nowMs] = [chargedUidOf(actor?.uid ?? NOBODY_ID), performance.now()];
-    if (uid === 0 || count === 0) return true;
-    this.searchedIds.forgetFull(nowMs);
-    if (count > this.searchedIds.balance(uid, nowMs)) return false;
-    this.searchedIds.take(uid, count, nowMs);
-    return true;
   }
 
   private async findFirstNodes(

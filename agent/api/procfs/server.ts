@@ -3,12 +3,9 @@
 // (proto/native/control.proto), because starting gRPC would take longer than a whole run of ps.
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
-import { setTimeout as delay } from 'node:timers/promises';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import type { ProcFileReply } from '../../../proto';
 import { formatRefusal } from '../../../proto/errors';
-import { runCharged } from '../../cluster/rpc/async-charges';
-import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import type { CallerCheck } from '../../migration/trees/caller-check';
 import {
   decodeControl,
@@ -20,14 +17,11 @@ import { encodeFrame, FRAME, FrameReader, HEADER_BYTES, type Frame } from '../..
 import type { LocalCaller } from '../../platform/native/peer-credentials';
 import { isPrivateKind } from './access';
 import type { ClusterView } from './cluster-view';
-import { RequestSlots } from './request-slots';
 
 const MAX_REQUEST_BYTES = 1024;
 const { EACCES } = constants.errno;
 
 export class ViewServer {
-  private readonly slots = new RequestSlots();
-
   constructor(
     private readonly cluster: ClusterView,
     private readonly callers: Pick<CallerCheck, 'mayRead'>,
@@ -53,11 +47,7 @@ export class ViewServer {
       unansweredBytes += chunk.length;
       if (unansweredBytes > MAX_REQUEST_BYTES) throw new Error('the request is too large');
       for (const request of reader.push(chunk)) {
-        const work = (): Promise<Frame> => withinBudget(caller, () => this.answer(request, caller));
-        await send(
-          socket,
-          await (caller.limitsUid === 0 ? work() : this.slots.run(caller.limitsUid, socket, work)),
-        );
+        await send(socket, await this.answer(request, caller));
         unansweredBytes -= HEADER_BYTES + request.payload.length;
       }
     }
@@ -103,16 +93,6 @@ export class ViewServer {
       (access === 'list' || (await this.cluster.isSameUserOn(node, { uid, gid: 0 })))
     );
   }
-}
-
-// Waits until the user has CPU time left, and charges the user for `work` and its asynchronous steps.
-async function withinBudget({ limitsUid }: LocalCaller, work: () => Promise<Frame>): Promise<Frame> {
-  const budget = budgetOfUser(limitsUid);
-  if (budget === undefined) return work();
-  while (budget.delayMs() > 0) await delay(Math.ceil(budget.delayMs()));
-  return new Promise((resolve, reject) =>
-    runCharged(budget, (finish) => void work().then(resolve, reject).finally(finish)),
-  );
 }
 
 function encodeFile({ error = 0, uid = 0, gid = 0, text }: ProcFileReply): Buffer {

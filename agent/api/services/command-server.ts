@@ -11,10 +11,10 @@ import {
 } from '../../platform/wire/control';
 import { encodeFrame, FRAME, FrameReader, HEADER_BYTES } from '../../platform/wire/frames';
 import type { LocalCaller } from '../../platform/native/peer-credentials';
-import { RequestBudget } from '../../cluster/rpc/request-budget';
 import { userNames } from '../../platform/linux/user-names';
+import { guardCaller } from './caller-guard';
 import { createInProcessClient } from './in-process-client';
-import { actorOf, withCallerLimits, type ServiceFactory } from './local-service';
+import { actorOf, type ServiceFactory } from './local-service';
 import { permitsStatusLine } from '../../../cli/in-agent/progress';
 
 const HEARTBEAT_INTERVAL_MS = 1000; // krg-command gives up after 5 s of silence
@@ -24,21 +24,9 @@ const MAX_REQUEST_BYTES = 512; // enough for a long list of columns
 const MAX_REPLY_BYTES = 1 << 20; // about 5,000 processes
 const MAX_LISTED_PROCESSES = 5000;
 const LIST_METHODS = /^(ListProcesses|Log|Inventories)$/; // calls with large replies that are safe to repeat
-// Formatting a reply as a table takes eight times as long as reading the same number of bytes. With this
-// factor, a user's formatting budget (a rate limit on reply bytes) covers one or two large tables per second.
-const FORMATTING_COST_FACTOR = 8;
-const BACKOFF_MS = 2000;
 const CLIENT_TIMEOUT_MS = 60_000; // for the client to send its request, and to read the output
 
 export class CommandServer {
-  private readonly budget = new RequestBudget();
-  private readonly formattingBudget = new RequestBudget();
-  /**
-   * By UID, the monotonic time in ms until which a user who exceeded MAX_REPLY_BYTES or the formatting budget
-   * must run every command in a separate process.
-   */
-  private readonly backoffUntilMs = new Map<number, number>();
-
   constructor(
     private readonly factories: ServiceFactory,
     private readonly socketPath: string,
@@ -84,19 +72,12 @@ export class CommandServer {
     const output: Buffer[] = [];
     const emit = (type: number, text: string): void => void output.push(encodeText(type, text));
     const command = loadCommands().get(name);
-    if (command === undefined || this.needsOwnProcess(name, caller))
-      return [encodeFrame(FRAME.runStandalone)];
+    if (command === undefined || this.needsOwnProcess(name)) return [encodeFrame(FRAME.runStandalone)];
     let abort: (error: Error) => void = () => undefined;
     const aborted = new Promise<never>((_resolve, reject) => (abort = reject));
     const agent = this.connectInProcess(socket, caller, (method, bytes) => {
-      if (!LIST_METHODS.test(method)) return true;
-      const isAffordable =
-        bytes <= MAX_REPLY_BYTES &&
-        this.formattingBudget.trySpend(caller.limitsUid, FORMATTING_COST_FACTOR * bytes, performance.now());
-      if (!isAffordable) {
-        if (caller.limitsUid !== 0) this.backoffUntilMs.set(caller.limitsUid, performance.now() + BACKOFF_MS);
-        abort(new NeedsStandaloneProcess());
-      }
+      const isAffordable = !LIST_METHODS.test(method) || bytes <= MAX_REPLY_BYTES;
+      if (!isAffordable) abort(new NeedsStandaloneProcess());
       return isAffordable;
     });
     // The empty text erases the line, and so must not be dropped.
@@ -135,9 +116,8 @@ export class CommandServer {
   }
 
   // A listing that turns out to be too large would be made twice.
-  private needsOwnProcess(name: string, { limitsUid }: LocalCaller): boolean {
-    const isLargeListing = name === 'krgps' && this.countProcesses() > MAX_LISTED_PROCESSES;
-    return isLargeListing || performance.now() < (this.backoffUntilMs.get(limitsUid) ?? 0);
+  private needsOwnProcess(name: string): boolean {
+    return name === 'krgps' && this.countProcesses() > MAX_LISTED_PROCESSES;
   }
 
   private connectInProcess(
@@ -149,7 +129,7 @@ export class CommandServer {
     const [boundService] = this.factories(caller, disconnected);
     if (boundService === undefined) throw new Error('no local service is registered');
     const client = createInProcessClient(
-      withCallerLimits(boundService, caller, this.budget),
+      guardCaller(boundService, caller),
       `user ${caller.limitsUid}`,
       disconnected,
       isAffordable,

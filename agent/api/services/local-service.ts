@@ -25,7 +25,6 @@ import { guardCaller } from './caller-guard';
 import { guardRootOnly, refusedCalls } from './local-authorization';
 import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import { chargedUidOf } from '../../platform/linux/subordinate-ids';
-import { RequestBudget } from '../../cluster/rpc/request-budget';
 import { guardMessages } from '../../cluster/rpc/message-validation';
 import type { AdminRequests } from '../../cluster/membership/admin-requests';
 import type { Inventory } from '../inventory/inventory';
@@ -39,12 +38,8 @@ import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { Restarts } from '../../checkpoint/restarts';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
-import { decodeInTurns, deferDecoding, scanRequests } from './decode-requests';
-import { limitRunningHandlers } from './running-handlers';
-import { limitLocalCalls } from '../../cluster/rpc/heap-shares';
-import { limitOpenCalls } from '../../cluster/rpc/open-calls';
+import { scanRequests } from './decode-requests';
 import type { ClusterWatch } from '../watch/cluster-watch';
-import { limitExpensiveCalls } from './expensive-calls';
 import { addServices, refuseService, unary, type ServiceBinding } from '../../cluster/rpc/handlers';
 import type { ProgressRequests } from '../processes/progress-requests';
 import { FrameFilter } from '../../cluster/rpc/frame-filter';
@@ -56,6 +51,8 @@ const SERVER_OPTIONS = {
   'grpc.max_concurrent_streams': 100,
   'grpc.enable_channelz': 0,
 };
+
+const LISTING_METHODS = /^(ListProcesses|History|Log|Inventories)$/;
 
 /** The components that implement the calls. */
 export interface LocalServiceDeps {
@@ -195,24 +192,21 @@ export function viewerOf({ uid }: Actor__Output, refused: RefusedCall[] = refuse
   return { uid, name: userNames().get(uid) ?? '', refused };
 }
 
-/**
- * Wraps a service with the caller's request budget, the check of the caller, the queue for expensive calls, and
- * the limit on running handlers. The check precedes the queue, which merges the calls of different processes of
- * one user.
- */
-export function withCallerLimits(
-  service: ServiceBinding,
-  caller: LocalCaller,
-  budget: RequestBudget,
-): ServiceBinding {
-  const queued = limitExpensiveCalls(limitRunningHandlers(service, caller.limitsUid), caller.limitsUid);
-  return budget.withRateLimit(guardCaller(queued, caller), caller.limitsUid);
+const serializedReplies = new WeakMap<object, Buffer>();
+
+// Concurrent calls can share a reply, and serializing a long listing takes longer than computing the listing.
+function serializeListingsOnce(binding: ServiceBinding): ServiceBinding {
+  const methods = Object.entries(binding.service).map(([name, method]) => {
+    const responseSerialize = (reply: object): Buffer =>
+      serializedReplies.getOrInsertComputed(reply, method.responseSerialize);
+    return [name, LISTING_METHODS.test(name) ? { ...method, responseSerialize } : method] as const;
+  });
+  return { ...binding, service: Object.fromEntries(methods) };
 }
 
-/** Runs one gRPC server per accepted connection, with per-user rate limits. */
+/** Runs one gRPC server per accepted connection. */
 export class LocalService {
   private readonly servers = new Set<Server>();
-  private readonly budget = new RequestBudget();
 
   private readonly factories: readonly ServiceFactory[];
 
@@ -227,9 +221,8 @@ export class LocalService {
       socket,
       this.factories
         .flatMap((factory) => factory(caller, disconnected))
-        .map((boundService) => withCallerLimits(scanRequests(boundService), caller, this.budget)),
+        .map((boundService) => guardCaller(serializeListingsOnce(scanRequests(boundService)), caller)),
       `user ${caller.limitsUid}`,
-      caller.limitsUid,
     );
   }
 
@@ -240,20 +233,9 @@ export class LocalService {
     this.startServer(socket, [scanRequests({ service, handlers })], 'rejected connection');
   }
 
-  private startServer(
-    socket: Socket,
-    services: readonly ServiceBinding[],
-    caller: string,
-    uid?: number,
-  ): void {
-    const interceptors = [
-      decodeInTurns(caller),
-      limitLocalCalls(uid ?? 0),
-      limitOpenCalls(() => uid),
-      ...SERVER_OPTIONS.interceptors,
-    ];
-    const server = new Server({ ...SERVER_OPTIONS, interceptors });
-    addServices(server, services.map(deferDecoding), caller);
+  private startServer(socket: Socket, services: readonly ServiceBinding[], caller: string): void {
+    const server = new Server(SERVER_OPTIONS);
+    addServices(server, services, caller);
     this.servers.add(server);
     socket.once('close', () => {
       this.servers.delete(server);
@@ -261,7 +243,7 @@ export class LocalService {
     });
     server
       .createConnectionInjector(ServerCredentials.createInsecure())
-      .injectConnection(new FrameFilter(socket, 'client', uid || undefined));
+      .injectConnection(new FrameFilter(socket, 'client'));
   }
 
   close(): void {

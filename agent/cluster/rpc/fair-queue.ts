@@ -1,17 +1,9 @@
 // A round-robin queue for the agent's RPC handlers. Each work item runs in its own turn of the event loop,
 // and callers take turns. A caller that sends many requests therefore cannot starve other callers, timers or
 // I/O.
-//
-// A request needs several turns, so other callers would still wait for several of one caller's slow items. A local
-// user other than root therefore pauses after a slow item, for as long as the item took.
 import { AsyncResource } from 'node:async_hooks';
 
-const PAUSING_CALLER = /^user [1-9]/;
-const MIN_PAUSE_MS = 20;
-const MAX_PAUSE_MS = 2000;
-
 const queues = new Map<string, Set<() => void>>();
-const pausedCallers = new Set<string>();
 let isScheduled = false;
 
 /**
@@ -46,41 +38,21 @@ export function awaitUserTurn(uid: number, onceCanceled?: (callback: () => void)
   });
 }
 
-function nextCaller(): string | undefined {
-  for (const caller of queues.keys()) if (!pausedCallers.has(caller)) return caller;
-  return undefined;
-}
-
 function scheduleNext(): void {
-  if (isScheduled || nextCaller() === undefined) return;
+  if (isScheduled || queues.size === 0) return;
   isScheduled = true;
-  let [caller, startMs]: [string | undefined, number] = [undefined, 0];
-  setImmediate(() => {
-    [caller, startMs] = [nextCaller(), performance.now()];
-    runNextOf(caller ?? '');
-  });
-  // Runs directly after the item and after the promises that the item has resolved.
-  setImmediate(() => pauseIfSlow(caller ?? '', performance.now() - startMs));
+  setImmediate(runNext);
 }
 
-function runNextOf(caller: string): void {
+function runNext(): void {
   isScheduled = false;
-  const queue = queues.get(caller);
-  if (queue === undefined) return;
+  const [next] = queues;
+  if (next === undefined) return;
+  const [caller, queue] = next;
   const [work] = queue;
   if (work !== undefined) queue.delete(work);
   queues.delete(caller);
   if (queue.size > 0) queues.set(caller, queue);
   scheduleNext();
   work?.();
-}
-
-function pauseIfSlow(caller: string, elapsedMs: number): void {
-  if (elapsedMs < MIN_PAUSE_MS || !PAUSING_CALLER.test(caller)) return;
-  pausedCallers.add(caller);
-  const resume = (): void => {
-    pausedCallers.delete(caller);
-    scheduleNext();
-  };
-  setTimeout(resume, Math.min(elapsedMs, MAX_PAUSE_MS));
 }

@@ -8,8 +8,6 @@ import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import { isDelta } from '../../../task/delta';
 import { TaskRunner } from '../../../task/runner';
 import { refuse, type Refusal, type Result, type TaskStart__Output } from '../../../proto';
-import { budgetOfUser } from '../../cluster/rpc/peer-budget';
-import { Throttle } from '../../platform/daemon/throttle';
 import { attempt } from '../../platform/linux/proc/proc';
 import { failure } from '../../../proto/errors';
 import { QUEUED_MESSAGE_BYTES } from './task-memory';
@@ -27,8 +25,8 @@ const UNKNOWN_UID = -1;
 const MAX_BUNDLE_BYTES = 64 << 20; // the main thread hashes a bundle in one step
 const MAX_STARTUP_ERROR_CHARS = 500;
 
-/** Who wants no more output: the home node, the connection to the home node, or the user's budget of time. */
-type PauseReason = 'home' | 'line' | 'budget';
+/** Who wants no more output: the home node, or the connection to the home node. */
+type PauseReason = 'home' | 'line';
 
 /** Identifies a bundle by its user and its SHA-256 hash, so that a hash gives no access to another user's code. */
 export type BundleKey = Pick<TaskStart__Output, 'uid' | 'hash'>;
@@ -85,7 +83,6 @@ export class HostedTask {
   private stateBytes = 0;
   private overdueSinceMs: number | undefined;
   private runner: TaskRunner | undefined;
-  private throttle: Throttle | undefined;
   private isClosed = false;
   private isPreparing = false;
   /** A refusal ends the run. Further replies would only queue up if the home node does not read them. */
@@ -209,9 +206,7 @@ export class HostedTask {
 
   private spawnRunner(start: TaskStart__Output): TaskRunner {
     const { runAsCommand } = this.environment;
-    const handle = this.chargedHandler(start.uid);
     const runner = new TaskRunner({
-      handle,
       commandPrefix: runAsCommand?.(start) ?? [],
       variablePrefix: runAsCommand === undefined ? '' : RUN_AS_VARIABLE_PREFIX,
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -242,24 +237,14 @@ export class HostedTask {
         this.finalMessage = signal === undefined ? { kind: 'failed' } : { kind: 'ended', signal };
       else this.send({ kind: 'refused', text: message });
     });
-    // The runner emits `exit` after all output was read, but that output may still wait for the budget.
-    runner.on('exit', (code, signal) => handle(() => this.reportExit(code, signal)));
-    runner.process.stdout?.on('data', (data: Buffer) => handle(() => this.send({ kind: 'output', data })));
+    runner.on('exit', (code, signal) => this.reportExit(code, signal));
+    runner.process.stdout?.on('data', (data: Buffer) => this.send({ kind: 'output', data }));
     runner.process.stderr?.on('data', (data: Buffer) => {
       if (this.startupError.length < MAX_STARTUP_ERROR_CHARS)
         this.startupError += data.toString('utf8', 0, MAX_STARTUP_ERROR_CHARS);
-      handle(() => this.send({ kind: 'log', data }));
+      this.send({ kind: 'log', data });
     });
     return runner;
-  }
-
-  // A rootless agent serves only one user, and so needs no budget.
-  private chargedHandler(uid: number): (work: () => void) => void {
-    const budget = this.environment.runAsCommand === undefined ? undefined : budgetOfUser(uid);
-    if (budget === undefined) return (work) => work();
-    const throttle: Throttle = new Throttle(budget, () => this.setOutputPaused('budget', throttle.isPaused));
-    this.throttle = throttle;
-    return (work) => throttle.run(work);
   }
 
   // Until the task has started, the home node waits for a reply, so an exit is reported as a refusal.
@@ -290,14 +275,13 @@ export class HostedTask {
     for (const stream of [stdout, stderr])
       if (this.pauseReasons.size > 0) stream?.pause();
       else stream?.resume();
-    this.runner?.setReading(!this.pauseReasons.has('line') && !this.pauseReasons.has('budget'));
+    this.runner?.setReading(!this.pauseReasons.has('line'));
   }
 
   /** Kills the task, because the home node has ended this run or has disconnected. */
   close(): void {
     this.isClosed = true;
     this.chunks.close();
-    this.throttle?.discard();
     this.runner?.discard();
     this.runner = undefined; // may hold most of a checkpoint
   }

@@ -6,7 +6,6 @@ import { closeSync, existsSync, openSync, readFileSync, readSync, statSync, writ
 import { join } from 'node:path';
 import { Reader, Writer } from 'protobufjs/minimal';
 import { textOf } from '../../../proto/byte-text';
-import { chargeImageWork } from './image-work';
 
 const HEADER_BYTES = 8; // two 32-bit magic numbers
 const LENGTH_BYTES = 4; // before each entry
@@ -22,32 +21,20 @@ export const MAX_LISTED_ITEMS = 1 << 17;
 const MAX_PATH_BYTES = 8192; // PATH_MAX, plus a margin for CRIU's suffixes
 const PARTS_PER_BLOCK = 1024;
 
-// In the unit of image-work.ts.
-const WORK = {
-  decodedField: 1,
-  skippedField: 1 / 16,
-  encodedField: 3,
-  entry: 2,
-  file: 64,
-  byte: 1 / 256,
-} as const;
-
 /**
  * Reads a metadata image, as opposed to an image with memory pages.
  *
- * @throws if the file exceeds `maxBytes`. The file may come from an untrusted writer, and the agent reads the
+ * @throws if the file exceeds `maxBytes`. The file may come from a user's CRIU, and the agent reads the
  *   whole file synchronously.
  */
 export function readImage(file: string, maxBytes = MAX_IMAGE_BYTES): Buffer {
   const { size } = statSync(file);
   if (size > maxBytes) throw new Error(`${file} exceeds the size limit of ${maxBytes} bytes`);
-  chargeImageWork(WORK.file + size * WORK.byte);
   return readFileSync(file);
 }
 
 /** Reads only the first `maxBytes` of an image, which may end within an entry. */
 export function readImageStart(file: string, maxBytes: number): Buffer {
-  chargeImageWork(WORK.file + maxBytes * WORK.byte);
   const [fd, start] = [openSync(file, 'r'), Buffer.alloc(maxBytes)];
   try {
     return start.subarray(0, readSync(fd, start));
@@ -76,7 +63,6 @@ function* eachField(message: Buffer, isWanted = (_number: number) => true): Gene
   const reader = Reader.create(message);
   for (let count = 0; reader.pos < reader.len; count++) {
     if (count === MAX_ITEMS) throw new Error(`a CRIU image has an entry with more than ${MAX_ITEMS} fields`);
-    chargeImageWork(WORK.decodedField);
     const from = reader.pos;
     const tag = reader.uint32();
     if (!isWanted(tag >>> 3)) {
@@ -146,7 +132,6 @@ function valueIn(message: Buffer, fieldNumber: number): Field['value'] {
   while (reader.pos < reader.len) {
     const tag = reader.uint32();
     if (tag >>> 3 === fieldNumber) return readValue(reader, tag & 7);
-    chargeImageWork(WORK.skippedField);
     skipValue(reader, tag & 7);
   }
   return undefined;
@@ -219,7 +204,6 @@ export function withFields(message: Buffer, changes: ReadonlyMap<number, NewValu
 
 function encode(number: number, value: NewValue): Buffer {
   if (value === undefined) return Buffer.alloc(0);
-  chargeImageWork(WORK.encodedField);
   const writer = Writer.create();
   if (typeof value === 'object') writer.uint32((number << 3) | LENGTH_DELIMITED).bytes(value);
   else writer.uint32((number << 3) | VARINT).uint64(typeof value === 'bigint' ? String(value) : value);
@@ -257,7 +241,6 @@ export function entriesOf(image: Buffer, rawBytes?: (message: Buffer) => number)
 export function* eachEntry(image: Buffer, rawBytes: (message: Buffer) => number = () => 0): Generator<Entry> {
   for (let [at, count] = [HEADER_BYTES, 0]; at < image.length; count++) {
     if (count === MAX_ITEMS) throw new Error(`a CRIU image has more than ${MAX_ITEMS} entries`);
-    chargeImageWork(WORK.entry);
     const end = at + LENGTH_BYTES + image.readUInt32LE(at);
     const message = image.subarray(at + LENGTH_BYTES, end);
     at = end + rawBytes(message);

@@ -4,7 +4,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { readProcLinks, unlessStalled } from './proc/exec-locked-entries';
 import { findOutdatedChildren } from './ancestry';
-import type { IdentificationBudget, Purpose } from './identification-budget';
 import type { RefreshLimit } from './refresh-limit';
 import { isClusterPid, localPid } from '../../../proto/pid';
 import { NumberSet } from '../../../proto/number-set';
@@ -54,8 +53,6 @@ interface ProcessFacts {
   readonly inGuest: boolean;
   comm: string;
   kind: ProcessKind;
-  /** Set if the facts may be outdated, because the budget has postponed an identification. */
-  readonly postponed?: Purpose;
 }
 
 // Matches krg's helper programs. Excludes krg-command and krg-proc-view, which users run under names such as
@@ -123,8 +120,7 @@ export class ProcessTable {
   private memoryHolders: ReadonlySet<number> = new Set();
   /** Returns whether a home record of this node lists the PID. The agent sets this function. */
   hasMigrated: (pid: number) => boolean = () => false;
-  /** The agent sets the budget and the limit after its recovery, which must see all processes. */
-  budget: IdentificationBudget | undefined;
+  /** The agent sets the limit after its recovery, which must see all processes. */
   refreshLimit: Pick<RefreshLimit, 'run' | 'runEventually' | 'reset'> = {
     run: (refresh) => refresh(),
     runEventually: (refresh) => Promise.resolve(refresh()),
@@ -220,20 +216,11 @@ export class ProcessTable {
 
   /** Rereads only one process and its ancestors, so that the cost does not grow with the number of processes. */
   refreshAncestry(outerPid: number): void {
-    this.startRefresh();
+    this.helperDistances.clear();
     let next: number | undefined = outerPid;
     for (let count = 0; next !== undefined && next !== 0 && count < MAX_ANCESTRY_READS; count++)
       next = this.readOne(next)?.parentOuterPid;
     if (next !== 0) this.listAndReadChanged();
-  }
-
-  private startRefresh(): void {
-    this.helperDistances.clear();
-    this.budget?.startRefresh();
-  }
-
-  private mustPostpone(outerPid: number, purpose: Purpose): boolean {
-    return this.budget?.mustPostpone(outerPid, purpose) ?? false;
   }
 
   private hasNotRun(old: NodeProcess): boolean {
@@ -261,23 +248,15 @@ export class ProcessTable {
 
   // Updates the entries in place, so that the sleeping majority causes no garbage.
   private read(isUnchanged: (old: NodeProcess) => boolean): void {
-    this.startRefresh();
+    this.helperDistances.clear();
     let listedCount = 0;
     for (const outerPid of this.listed) {
       const old = this.processes.get(outerPid);
-      if (old === undefined && this.mustPostpone(outerPid, 'identify')) continue;
-      const isCurrent = old !== undefined && this.canKeepFacts(outerPid) && isUnchanged(old);
+      const isCurrent = old !== undefined && this.factsByPid.has(outerPid) && isUnchanged(old);
       if (isCurrent || this.readOne(outerPid) !== undefined) listedCount++;
     }
     if (listedCount < Math.max(this.processes.size, this.factsByPid.size)) this.removeUnlisted();
     this.repairParentLinks();
-  }
-
-  private canKeepFacts(outerPid: number): boolean {
-    const facts = this.factsByPid.get(outerPid);
-    return (
-      facts !== undefined && (facts.postponed === undefined || this.mustPostpone(outerPid, facts.postponed))
-    );
   }
 
   private removeUnlisted(): void {
@@ -343,19 +322,7 @@ export class ProcessTable {
     const [old, nowMs] = [this.cachedFactsOf(outerPid, stat), performance.now()];
     const hasSameName = old !== undefined && old.comm === stat.comm;
     const sinceMs = hasSameName && old.kind !== 'deputy' ? old.sinceMs : nowMs;
-    if (old?.postponed === undefined && nowMs - sinceMs > RECHECK_PERIOD_MS) return old;
-    const purpose = hasSameName ? 'recheck' : 'identify';
-    if (this.mustPostpone(outerPid, purpose)) return old && { ...old, postponed: purpose };
-    const read = (): ProcessFacts | undefined => this.readFacts(outerPid, stat, old, sinceMs);
-    return this.budget === undefined ? read() : this.budget.charge(outerPid, read);
-  }
-
-  private readFacts(
-    outerPid: number,
-    stat: ProcStat,
-    old: ProcessFacts | undefined,
-    sinceMs: number,
-  ): ProcessFacts | undefined {
+    if (nowMs - sinceMs > RECHECK_PERIOD_MS) return old;
     const status = readStatus(outerPid);
     if (status === undefined) return undefined;
     const identity = unlessStalled(() => this.identify(outerPid, stat));

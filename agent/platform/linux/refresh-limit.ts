@@ -1,5 +1,5 @@
 // Limits the time that one turn of the event loop spends on refreshes of the process table. Hundreds of requests can
-// resume in the same turn, for example after a shared query, and a user can make each refresh take 100 ms with idle
+// resume in the same turn, for example after a shared query, and each refresh takes 100 ms among thousands of
 // processes. Beyond the limit, the callers share the turn's latest refresh.
 
 // Both limits must be exceeded. The count keeps the refreshes exact on a large node without such a burst.

@@ -16,8 +16,6 @@ import {
   type InteractiveTraits,
   type ProgramTraits,
 } from '../../../scheduler/rules/auto-migration';
-import { KeyedTokenBuckets } from '../../platform/daemon/token-bucket';
-import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import {
   isNonDumpable,
@@ -33,9 +31,6 @@ import { lookUpAccountId } from '../../platform/linux/user-names';
 import type { MigrationRule, AutoMigrationPolicy } from '../../migration/trees/capability-store';
 
 const VERDICT_TTL_MS = 5000; // a CPU-bound process tends to stay CPU-bound
-// The CPU time for one account's verdicts, in ms. A verdict reads every descendant, and a user can give thousands of busy
-// processes thousands of descendants each. An ordinary verdict takes well below 1 ms.
-const VERDICT_BUDGET = { capacity: 250, refillPerMs: 0.05 };
 const ACCOUNT_TTL_MS = 10 * 60_000;
 const ACCOUNT_RETRY_MS = 10_000;
 const LOOKUP_PENDING = 'the users and groups of `krgadm scheduler automatic` are still being looked up';
@@ -56,7 +51,6 @@ interface CachedAccount {
 
 export class AutoMigration implements AutoMigrationPolicy {
   private readonly verdictCache = new Map<number, CachedVerdict>();
-  private readonly budgets = new KeyedTokenBuckets<number>(VERDICT_BUDGET);
   private pruneAtSize = 0;
   private readonly accountCache = new Map<string, CachedAccount>();
 
@@ -74,8 +68,7 @@ export class AutoMigration implements AutoMigrationPolicy {
 
   /**
    * Returns whether the process may migrate automatically. Verdicts are cached, and /proc is not read for a
-   * process that has hardly been runnable. While the user's budget is exhausted, a process keeps its earlier verdict,
-   * and a process without a verdict may not migrate.
+   * process that has hardly been runnable.
    */
   mayMigrate(process: NodeProcess): boolean {
     const { outerPid, kind, stat } = process;
@@ -86,17 +79,8 @@ export class AutoMigration implements AutoMigrationPolicy {
     const isSameProcess = cached?.startTicks === stat.startTicks && cached.modes === modes;
     const nowMs = performance.now();
     if (isSameProcess && (cached.expiresAtMs > nowMs || this.isMigrating(process))) return cached.mayMigrate;
-    return this.renewVerdict(process, modes, nowMs) ?? (isSameProcess && cached.mayMigrate);
-  }
-
-  // Returns undefined if the user's budget is exhausted.
-  private renewVerdict(process: NodeProcess, modes: AutomaticModes, nowMs: number): boolean | undefined {
-    const uid = chargedUidOf(process.uid);
-    if (this.budgets.balance(uid, nowMs) <= 0) return undefined;
     if (this.verdictCache.size >= this.pruneAtSize) this.pruneExited();
-    const startCpuMs = readOwnCpuMs();
     const { mayMigrate } = this.evaluate(process);
-    this.budgets.take(uid, readOwnCpuMs() - startCpuMs, nowMs);
     this.verdictCache.set(process.outerPid, {
       startTicks: process.stat.startTicks,
       modes,
@@ -154,14 +138,8 @@ export class AutoMigration implements AutoMigrationPolicy {
   private pruneExited(): void {
     for (const outerPid of this.verdictCache.keys())
       if (this.table().byOuterPid(outerPid) === undefined) this.verdictCache.delete(outerPid);
-    this.budgets.forgetFull(performance.now());
     this.pruneAtSize = 2 * this.verdictCache.size + 1; // keeps the total time linear
   }
-}
-
-function readOwnCpuMs(): number {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1000;
 }
 
 // Adds the main thread's time on a run queue, which is the second field of /proc/PID/schedstat, in ns.

@@ -1,13 +1,12 @@
 // Reads the entries of /proc/PID that wait while the process is inside execve(2): stat, io, auxv, syscall,
-// personality and all links. A user or an untrusted node can keep a process there for any time, so the agent
-// must read these entries only through this module. See docs/design/threat-model.md.
+// personality and all links. A hung file system can keep a process there for any time, so the agent
+// must read these entries only through this module.
 // The same holds for a listing of /proc/PID/fd, which can block in the last close of a user's file, and for
 // status and mountinfo, whose reader can drop the last reference to an address space or a mount namespace.
 //
 // The addon in native/proc-reader/addon.c reports a read that would block, and this module repeats the read for a
 // limited time. After that time, the process counts as *stalled*. A stalled process must not look like an exited
-// one, so its stat is the last one read, and its links have a target that equals no real target. A process also counts
-// as stalled while the owning account's reads are too slow (read-budget.ts).
+// one, so its stat is the last one read, and its links have a target that equals no real target.
 //
 // Each thread tracks stalls separately. Rootless agents and commands do not load the addon, and simply wait.
 import { accessSync, lstatSync, opendirSync, readdirSync, readlinkSync } from 'node:fs';
@@ -16,17 +15,7 @@ import { basename, join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
-import { addHelperWork } from '../../daemon/work-clock';
-import { accountOf } from '../subordinate-ranges';
 import { withoutConfinedRoot } from './confined-root';
-import {
-  findSubstituteStatus,
-  MAX_USUAL_STATUS_BYTES,
-  substituteLongStatus,
-  substituteStatus,
-} from './long-statuses';
-import { privateProcPath, usePrivateProcfs } from './private-procfs';
-import { chargeableMs, ReadBudget } from './read-budget';
 import { attempt, BUFFER_BYTES, readLongProcFile, readProcFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
@@ -34,8 +23,8 @@ import { StallTracker } from './stall-tracker';
 const ENTRY_KINDS = ['file', 'link', 'directory', 'mode'] as const;
 type EntryKind = (typeof ENTRY_KINDS)[number];
 
-/** `read` in native/proc-reader/addon.c. Returns the reader's CPU time in µs, or false if the read is blocked. */
-export type AddonRead = (directory: string, paths: string, kind: number, buffer: Buffer) => number | false;
+/** `read` in native/proc-reader/addon.c. Returns false if the read is blocked. */
+export type AddonRead = (directory: string, paths: string, kind: number, buffer: Buffer) => boolean;
 
 const { ENFILE } = constants.errno;
 // As in native/proc-reader/protocol.h.
@@ -52,7 +41,6 @@ interface Addon {
   readonly read: AddonRead;
   readonly buffer: Buffer;
   readonly stalls: StallTracker;
-  readonly budget: ReadBudget;
   readonly onStall: (pid: number) => void;
 }
 
@@ -61,38 +49,28 @@ let areWaitsLimited = false;
 /** The last stat of each process. `directory` tells the process from a later holder of the PID. */
 const lastStats = new Map<number, { text: string; directory: string | undefined }>();
 let stalledReads = 0;
-let ignoresBudget = false;
 
 /**
  * Loads the addon for the calling thread and its later workers. The calling thread's reads still wait without a
  * limit until `limitWaitsForExec` is called.
  *
  * @param onStall is called for a stalled process, unless its user has another one
- * @returns false if the process may not mount a private procfs (private-procfs.ts)
  * @throws if the addon or the program krg-proc-reader is missing
  */
-export function loadProcReader(nativeDirectory: string, onStall: (pid: number) => void): boolean {
+export function loadProcReader(nativeDirectory: string, onStall: (pid: number) => void): void {
   const module = { exports: {} };
   accessSync(join(nativeDirectory, 'krg-proc-reader')); // without the program, every process would seem stalled
   process.dlopen(module, join(nativeDirectory, 'krg-proc-reader.node'));
   const buffer = Buffer.allocUnsafeSlow(MAX_ENTRIES * (LENGTH_BYTES + MAX_ENTRY_BYTES));
-  const exported = module.exports as AddonRead & { readonly procfs?: number };
-  if (exported.procfs !== undefined) usePrivateProcfs(exported.procfs);
-  const read: AddonRead = (...request) => {
-    const cpuUs = exported(...request);
-    if (cpuUs !== false) addHelperWork(cpuUs);
-    return cpuUs;
-  };
+  const read = module.exports as AddonRead;
   const isBlocked = (directory: string): boolean => !read(directory, '', 0, buffer);
   addon = {
     read,
     buffer,
     stalls: new StallTracker(isBlocked),
-    budget: new ReadBudget(),
     onStall,
   };
   setEnvironmentData(DIRECTORY_KEY, nativeDirectory);
-  return exported.procfs !== undefined;
 }
 
 /**
@@ -108,25 +86,6 @@ export function unlessStalled<T>(read: () => T): T | undefined {
   const before = stalledReads;
   const result = read();
   return stalledReads === before ? result : undefined;
-}
-
-/**
- * Runs `read` even for a process whose account has used up the read budget. Use for a single link if a wrong answer
- * would end a program. `read` must be synchronous.
- */
-export function despiteReadBudget<T>(read: () => T): T {
-  ignoresBudget = true;
-  try {
-    return read();
-  } finally {
-    ignoresBudget = false;
-  }
-}
-
-/** Records as stalled a process of user `uid` that the caller has not had time to inspect. */
-export function reportStalled(pid: number, uid: number): void {
-  const directory = `/proc/${pid}`;
-  if (addon !== undefined) markStalled(addon, directory, uid, identifyDirectory(directory));
 }
 
 /** Returns the PID of a process of user `uid` that is stalled or has been stalled recently. */
@@ -151,21 +110,12 @@ export function readLockedFile(pid: number, name: string): string | undefined {
  *
  * Never read a status file in another way. The first line has the name that the process chose, in which the
  * kernel escapes only newlines. JavaScript's `^` also matches after a carriage return, so the name could forge
- * a field such as `Groups`. A user can also make the file expensive to read (long-statuses.ts).
+ * a field such as `Groups`.
  */
 export function readStatusFile(directory: string): string {
-  const substitute = findSubstituteStatus(directory);
-  if (substitute !== undefined) return substitute;
   const path = `${directory}/status`;
   const text = readWithRetries(path);
-  if (text === undefined || text.length > MAX_USUAL_STATUS_BYTES) {
-    const shortened = substituteLongStatus(directory);
-    if (shortened !== undefined) return shortened;
-  }
-  // A process that executes programs in a loop can block every reader, and would block this thread too.
-  if (text === undefined && readWithRetries('/proc/self/comm') !== undefined)
-    return substituteStatus(directory);
-  // If no reader can start, a running process must not pass for an exited one. Root can also assign so many groups
+  // If no reader can start, a running process must not pass for an exited one. A process can also have so many groups
   // that the capabilities and the seccomp mode do not fit the buffer.
   return (text !== undefined && text.length < BUFFER_BYTES ? text : readLongProcFile(path)).replaceAll(
     '\r',
@@ -196,7 +146,7 @@ function readError(negativeErrno: number, path: string): Error {
 /**
  * Returns whether the root directory is a detached mount, which the link in /proc shows as `/`. Also returns true
  * for a stalled process, and if the main thread has exited, because execve(2) in another thread revives such a
- * process. Check the mount namespace first, because a user can make the table of another namespace slow to read.
+ * process.
  */
 export function hasDetachedRoot(pid: number): boolean {
   return (readLockedFile(pid, 'mountinfo') ?? '') === ''; // reads only about one page
@@ -272,7 +222,7 @@ function lastStatOf(pid: number): string | undefined {
 // Each process gets a new inode for /proc/PID. The kernel keeps the inode at least while a file below the directory
 // is open, as in schedstat.ts. Inode numbers repeat after 2^32 allocations, hence the time.
 function identifyDirectory(directory: string): string | undefined {
-  const found = attempt(() => lstatSync(privateProcPath(directory), { throwIfNoEntry: false }));
+  const found = attempt(() => lstatSync(directory, { throwIfNoEntry: false }));
   return found && `${found.ino} ${found.ctimeMs}`;
 }
 
@@ -336,35 +286,9 @@ function readWithAddon(
   kind: EntryKind,
 ): Buffer | 'stalled' | undefined {
   if (addon === undefined) return undefined;
-  const { read, buffer, budget } = addon;
-  if (areWaitsLimited && paths.some(resolvesMounts) && isOverBudget(addon, directory)) return 'stalled';
-  let cpuUs: number | false = false;
-  const tryRead = (): boolean =>
-    (cpuUs = read(directory, paths.join(' '), ENTRY_KINDS.indexOf(kind), buffer)) !== false;
-  if (!tryRead() && !awaitExec(addon, directory, tryRead)) return 'stalled';
-  const spentMs = chargeableMs(Number(cpuUs) / 1000, paths.length);
-  if (spentMs === 0 || !paths.some(resolvesMounts)) return buffer;
-  const result = Buffer.from(buffer); // the next read overwrites the buffer
-  const uid = readRealUid(directory);
-  if (uid !== undefined) budget.charge(accountOf(uid), keyOf(directory), spentMs, performance.now());
-  return result;
-}
-
-function resolvesMounts(path: string): boolean {
-  return /\/(exe|cwd|root|fd\/\d+|mountinfo)$/.test(path);
-}
-
-// Returns whether the process's account has used up the read budget, and then marks the process as stalled.
-function isOverBudget(state: Addon, directory: string): boolean {
-  const nowMs = performance.now();
-  const uid = !ignoresBudget && state.budget.isAnyExhausted(nowMs) ? readRealUid(directory) : undefined;
-  if (uid === undefined || !state.budget.isExhausted(accountOf(uid), keyOf(directory), nowMs)) return false;
-  markStalled(state, directory, uid, identifyDirectory(directory));
-  return true;
-}
-
-function keyOf(directory: string): string {
-  return `${directory} ${identifyDirectory(directory)}`;
+  const { read, buffer } = addon;
+  const tryRead = (): boolean => read(directory, paths.join(' '), ENTRY_KINDS.indexOf(kind), buffer);
+  return tryRead() || awaitExec(addon, directory, tryRead) ? buffer : 'stalled';
 }
 
 function readRealUid(directory: string): number | undefined {
@@ -372,20 +296,8 @@ function readRealUid(directory: string): number | undefined {
   return uid === undefined ? undefined : Number(uid);
 }
 
-function markStalled(
-  { stalls, onStall }: Addon,
-  directory: string,
-  uid: number,
-  identity: string | undefined,
-): void {
-  const atMs = performance.now();
-  if (stalls.findRecent(uid, atMs) === undefined) onStall(pidOf(directory));
-  stalls.markStalled(directory, { uid, identity, atMs });
-}
-
 // Calls `retry` until it returns true. Returns false if the process is stalled.
-function awaitExec(state: Addon, directory: string, retry: () => boolean): boolean {
-  const { stalls } = state;
+function awaitExec({ stalls, onStall }: Addon, directory: string, retry: () => boolean): boolean {
   const retryUntil = (deadlineMs: number): boolean => {
     while (performance.now() < deadlineMs) {
       Atomics.wait(SLEEP_CELL, 0, 0, RETRY_INTERVAL_MS);
@@ -396,12 +308,12 @@ function awaitExec(state: Addon, directory: string, retry: () => boolean): boole
   const identity = identifyDirectory(directory);
   stalls.forgetIfReplaced(directory, identity);
   const [uid, startMs] = [readRealUid(directory) ?? 0, performance.now()];
-  const account = accountOf(uid);
-  const isDone = retryUntil(startMs + stalls.allowedWaitMs(directory, account, startMs));
+  const isDone = retryUntil(startMs + stalls.allowedWaitMs(directory, uid, startMs));
   const endMs = performance.now();
-  stalls.charge(account, endMs - startMs, endMs);
+  stalls.charge(uid, endMs - startMs, endMs);
   if (isDone) return true;
-  markStalled(state, directory, uid, identity);
+  if (stalls.findRecent(uid, endMs) === undefined) onStall(pidOf(directory));
+  stalls.markStalled(directory, { uid, identity, atMs: endMs });
   return !areWaitsLimited && retryUntil(Infinity);
 }
 

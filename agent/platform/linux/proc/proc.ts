@@ -8,7 +8,6 @@ import { textOf } from '../../../../proto/byte-text';
 import { RefusalError } from '../../../../proto/errors';
 import { withoutConfinedRoot } from './confined-root';
 import {
-  despiteReadBudget,
   forgetOtherProcesses,
   listFds,
   readFdMode,
@@ -17,7 +16,6 @@ import {
   readStatusFile,
 } from './exec-locked-entries';
 import { TooLargeForMainThread } from '../../daemon/worker-jobs';
-import { privateProcPath } from './private-procfs';
 import { attempt, OpenProcFile, readMountTable, readProcFile, requireProcTable } from './read-text';
 
 export { attempt };
@@ -182,7 +180,7 @@ export function onePerProcessGroup<T extends { readonly outerPid: number }>(proc
 
 /** Lists all PIDs in the caller's PID namespace. */
 export function listPids(): number[] {
-  const pids = readdirSync(privateProcPath('/proc'))
+  const pids = readdirSync('/proc')
     .map(Number)
     .filter((pid) => pid > 0);
   forgetOtherProcesses(pids);
@@ -233,7 +231,7 @@ export function readStat(pid: number): ProcStat | undefined {
 
 /** Lists the thread IDs of a process. The list is empty if the process has exited. */
 export function listTasks(pid: number): number[] {
-  return attempt(() => readdirSync(privateProcPath(`/proc/${pid}/task`)).map(Number)) ?? [];
+  return attempt(() => readdirSync(`/proc/${pid}/task`).map(Number)) ?? [];
 }
 
 /** The bit of `ProcStat.flags` that marks a thread that is exiting or has exited (linux/sched.h). */
@@ -335,17 +333,12 @@ export function readLoginUid(pid: number): number | undefined {
   return attempt(() => Number(readProcFile(`/proc/${pid}/loginuid`)));
 }
 
-/** Returns the owner of /proc/PID, which is the effective UID even for a non-dumpable process. Costs one lstat(2). */
-export function readEffectiveUid(pid: number): number | undefined {
-  return attempt(() => lstatSync(privateProcPath(`/proc/${pid}`), { throwIfNoEntry: false })?.uid);
-}
-
 /**
  * Whether a process of user `uid` is non-dumpable, so that the user cannot read its memory. The kernel makes
  * root the owner of the /proc files of such a process.
  */
 export function isNonDumpable(pid: number, uid: number): boolean {
-  const owner = attempt(() => lstatSync(privateProcPath(`/proc/${pid}/status`)).uid);
+  const owner = attempt(() => lstatSync(`/proc/${pid}/status`).uid);
   return owner !== undefined && owner !== uid;
 }
 
@@ -383,10 +376,10 @@ export function readProcLink(pid: number | 'self', name: string): string | undef
 
 /**
  * Whether a process runs krg-deputy, the relay that replaces a migrated process on its original node. The
- * deputy may not be listening yet. The agent ends a program whose deputy is gone, so the read has no budget.
+ * deputy may not be listening yet.
  */
 export function isDeputy(pid: number): boolean {
-  return /\/krg-deputy( \(deleted\))?$/.test(despiteReadBudget(() => readProcLink(pid, 'exe')) ?? '');
+  return /\/krg-deputy( \(deleted\))?$/.test(readProcLink(pid, 'exe') ?? '');
 }
 
 /**

@@ -5,7 +5,6 @@ import { isMainThread } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../../proto/errors';
 import { TooLargeForMainThread } from '../../daemon/worker-jobs';
-import { openProcFile } from './private-procfs';
 
 /** `names` decodes UTF-8 and escapes all other bytes, as in byte-text.ts. */
 type Encoding = 'latin1' | 'utf8' | 'names';
@@ -50,7 +49,7 @@ function isDescriptorShortage(error: unknown): boolean {
  * stat and cgroup. Throws if the file cannot be opened or read.
  */
 export function readProcFile(path: string, encoding: Encoding = 'latin1'): string {
-  const file = openProcFile(path);
+  const file = openSync(path, 'r');
   try {
     return readOpenFile(file, encoding);
   } finally {
@@ -123,7 +122,7 @@ export function requireProcTable(path: string): string {
  * `maxBytes`. Throws if the file cannot be opened or read.
  */
 export function readLongProcFile(path: string, maxBytes = Infinity): string {
-  const file = openProcFile(path);
+  const file = openSync(path, 'r');
   try {
     let text = '';
     for (

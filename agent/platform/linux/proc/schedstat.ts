@@ -1,8 +1,7 @@
 // Reads /proc/PID/schedstat, from which the agent cheaply detects whether a process has run since the last
 // poll. The file counts how often the main thread was scheduled. Each file stays open, so a poll costs one
 // read, and a reused PID is not mistaken for the old process.
-import { closeSync } from 'node:fs';
-import { openProcFile } from './private-procfs';
+import { closeSync, openSync } from 'node:fs';
 import { attempt } from './proc';
 import { readOpenFile, readProcFile } from './read-text';
 
@@ -34,7 +33,7 @@ export class SchedstatReader {
   }
 
   private open(outerPid: number): string | undefined {
-    const file = attempt(() => openProcFile(schedstatPath(outerPid)));
+    const file = attempt(() => openSync(schedstatPath(outerPid), 'r'));
     if (file === undefined) return undefined;
     this.files.set(outerPid, file);
     return attempt(() => readOpenFile(file));

@@ -2,12 +2,11 @@
 // processes for which the wait has failed. See exec-locked-entries.ts. A `key` is a process's directory in a
 // /proc. All times are monotonic milliseconds.
 import { KeyedTokenBuckets } from '../../daemon/token-bucket';
-import type { Account } from '../subordinate-ranges';
 
 /** An ordinary execve takes about a millisecond, but much longer on an overloaded machine. */
 export const MAX_WAIT_MS = 2000;
-// Each user has a token bucket for the waits, so that one user's processes can neither take much of the main
-// thread's time nor shorten the waits for other users' processes.
+// A hung file system can stall hundreds of processes at once. Each user has a token bucket for the waits, so that
+// these processes neither take much of the main thread's time nor shorten the waits for other users' processes.
 const WAIT_BUDGET = { capacity: 2 * MAX_WAIT_MS, refillPerMs: 0.05 };
 /** How long a stall is remembered. Longer than a preflight, which may have used data from during the stall. */
 const RETENTION_MS = 15_000;
@@ -22,22 +21,22 @@ interface Stall {
 
 export class StallTracker {
   private readonly stalls = new Map<string, Stall>();
-  private readonly budget = new KeyedTokenBuckets<Account>(WAIT_BUDGET);
+  private readonly budget = new KeyedTokenBuckets<number>(WAIT_BUDGET);
   private prunedAtMs = 0;
 
   /** `isBlocked` returns whether an abandoned read of a process is still waiting. */
   constructor(private readonly isBlocked: (key: string) => boolean) {}
 
-  /** Returns how long to wait for a process of `account`. There is only one wait for each stall. */
-  allowedWaitMs(key: string, account: Account, nowMs: number): number {
+  /** Returns how long to wait for a process of user `uid`. There is only one wait for each stall. */
+  allowedWaitMs(key: string, uid: number, nowMs: number): number {
     this.prune(nowMs);
     if (this.stalls.has(key)) return 0;
-    return Math.max(0, Math.min(MAX_WAIT_MS, this.budget.balance(account, nowMs)));
+    return Math.max(0, Math.min(MAX_WAIT_MS, this.budget.balance(uid, nowMs)));
   }
 
-  /** Charges a wait that has just ended to the account. */
-  charge(account: Account, waitedMs: number, nowMs: number): void {
-    this.budget.take(account, waitedMs, nowMs - waitedMs);
+  /** Charges a wait that has just ended to user `uid`. */
+  charge(uid: number, waitedMs: number, nowMs: number): void {
+    this.budget.take(uid, waitedMs, nowMs - waitedMs);
   }
 
   markStalled(key: string, stall: Stall): void {

@@ -2,7 +2,6 @@
 // files are allowlisted, because a future kernel may add a file that blocks or has side effects when read.
 import { lstatSync, readFileSync } from 'node:fs';
 import { readLockedFile, readProcLinks, readStatText, readStatusFile } from './exec-locked-entries';
-import { privateProcPath } from './private-procfs';
 import { attempt, listTasks, readStat } from './proc';
 import { readProcFile, readLongProcFile } from './read-text';
 
@@ -53,7 +52,7 @@ export function readViewText(pid: number, name: string, tid = pid): string | und
 
 /** Returns the owner of a file in /proc/PID. The owner is root if the process is non-dumpable. */
 export function readViewOwner(pid: number, name: string): { uid: number; gid: number } | undefined {
-  return attempt(() => lstatSync(privateProcPath(`/proc/${pid}/${name}`)));
+  return attempt(() => lstatSync(`/proc/${pid}/${name}`));
 }
 
 /**

@@ -80,24 +80,6 @@ describe('a signal', () => {
     expect(await kill([ON_N3], {})).toEqual({ errno: 0, sent: [{ node: 2, uid: ON_N3.uid }] });
   });
 
-  test.each([
-    ['a trusted', true, localRange(2).low],
-    ['an untrusted', false, PID],
-  ])(
-    'for too many unknown PIDs of %s node is refused, and starts no search',
-    async (_name, isTrusted, id) => {
-      const targets = Array.from({ length: 10_000 }, () => ({ kind: 'process', id, listed: null }));
-      const call = (): unknown => ok({ results: targets.map(() => ({ errno: constants.errno.ESRCH })) });
-      const peers = { self: { id: 1 }, members: [{ id: 2 }], isTrusted: () => isTrusted, call };
-      const signals = new Signals({ peers } as never, {} as never, {} as never, createHolders().holders);
-      const search = jest.spyOn(signals.threadResolver, 'resolveInCluster').mockResolvedValue([]);
-      const actor = { ...ACTOR, uid: 1500 };
-      const { results = [] } = await signals.actOnCluster({ action: 'kill', value: 0, actor, targets });
-      expect(results.at(-1)?.message).toContain('too many of your PIDs');
-      expect(search).not.toHaveBeenCalled();
-    },
-  );
-
   test.each([PID, localRange(2).low])(
     'for PID %i is not delivered to another user than the listed one',
     async (id) => {

@@ -137,25 +137,6 @@ test('falls back to a standalone process for a list that would keep the agent bu
   expect(await runCommand('krgps', '-o', 'pid')).toEqual(['x']);
 });
 
-test('temporarily falls back for all commands of a user who keeps requesting lists', async () => {
-  jest.spyOn(performance, 'now').mockReturnValue(performance.now()); // the backoff must not expire
-  uid = 1002;
-  processes = Array.from({ length: 2000 }, (_, pid) => ({
-    pid: pid + 1,
-    args: ['a long command line'.repeat(3)],
-  }));
-  const outputs: string[] = [];
-  for (let count = 0; count < 12; count += 1) outputs.push(...(await runCommand('krgps', '-o', 'pid')));
-  expect(outputs.at(0)).toMatch(/^o +PID\n/);
-  expect(outputs.at(-1)).toBe('x');
-  expect(await runCommand('krgadm', 'nodes')).toEqual(['x']);
-  uid = 1000;
-  expect(await runCommand('krgadm', 'nodes')).toEqual([
-    expect.stringMatching(/^oNAME .*\n\S+ +online +1 .*\n$/),
-    's0',
-  ]);
-});
-
 describe('a client that does not read', () => {
   beforeEach(() => jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'performance'] }));
   afterEach(() => jest.useRealTimers());

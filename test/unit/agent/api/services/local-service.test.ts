@@ -1,4 +1,4 @@
-// Tests authorization and rate limits of the Local gRPC service, through which the CLI tools call their
+// Tests the authorization of the Local gRPC service, through which the CLI tools call their
 // node's agent. The tests use a real connection, with recording stubs behind the service.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect as connectHttp, type ClientHttp2Session } from 'node:http2';
@@ -6,7 +6,6 @@ import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { uncheckedCaller } from '../../../../../agent/platform/native/peer-credentials';
-import { MAX_OPEN_CALLS } from '../../../../../agent/cluster/rpc/open-calls';
 import {
   LocalService,
   localServiceFactory,
@@ -14,7 +13,7 @@ import {
 } from '../../../../../agent/api/services/local-service';
 import { callUnary, recordingProxy, methodsOf, type RpcStatus } from '../../../../helpers/peer-server';
 
-const [PERMISSION_DENIED, RESOURCE_EXHAUSTED] = [7, 8];
+const PERMISSION_DENIED = 7;
 const ROOT_ONLY = {
   Balance: 'only root may switch automatic migration on or off',
   Drain: 'only root may drain a node',
@@ -100,45 +99,9 @@ test('lets a non-root user read scheduler settings and use the default checkpoin
   expect(reachedHandlers).toHaveLength(METHODS.length - Object.keys(ROOT_ONLY).length);
 });
 
-test('limits the open calls of a user across all connections', async () => {
-  uid = 1000;
-  const openSession = (): ClientHttp2Session =>
-    connectHttp('http://krgd', { createConnection: () => connect(join(directory, 'krgd.sock')) });
-  const startHangingCall = (clientSession: ClientHttp2Session): void => {
-    const headers = { ':method': 'POST', ':path': '/krg.Local/Why', 'content-type': 'application/grpc' };
-    clientSession
-      .request(headers)
-      .on('error', () => undefined)
-      .write(Buffer.from([0, 0, 15, 0, 0])); // the header of a gRPC message whose body never arrives
-  };
-  const [first, second] = [openSession(), openSession()];
-  for (let count = 0; count < MAX_OPEN_CALLS; count += 1) startHangingCall(count % 2 === 0 ? first : second);
-  const whyRequest = methodsOf('Local')['Why']!.requestSerialize({ pid: 1 });
-  session = openSession();
-  while ((await callUnary(session, '/krg.Local/Why', whyRequest)).status !== RESOURCE_EXHAUSTED);
-  first.destroy();
-  while ((await callUnary(session, '/krg.Local/Why', whyRequest)).status === RESOURCE_EXHAUSTED);
-  second.destroy();
-});
-
 test('lets root call every method', async () => {
   expect(
     await deniedMethodsFor(0, { settings: [{ name: 'policy', value: 'none' }], directory: '/etc' }),
   ).toEqual({});
   expect(reachedHandlers).toHaveLength(METHODS.length);
-});
-
-test('rate-limits large requests to protect the memory of the agent', async () => {
-  jest.spyOn(performance, 'now').mockReturnValue(performance.now()); // the budget must not refill
-  uid = 1001;
-  session = connectHttp('http://krgd', { createConnection: () => connect(join(directory, 'krgd.sock')) });
-  const large = methodsOf('Local')['Control']?.requestSerialize({ action: 'a'.repeat(131_000), targets: [] });
-  const refusals: string[] = [];
-  for (let count = 0; count < 80; count++) {
-    const { status, details } = await callUnary(session, '/krg.Local/Control', large as Buffer);
-    if (status === RESOURCE_EXHAUSTED) refusals.push(details);
-  }
-  expect(new Set(refusals)).toEqual(
-    new Set(['user 1001 has exceeded the request rate limit; try again later']),
-  );
 });

@@ -38,26 +38,6 @@ test('delivers simultaneously ready replies one at a time', async () => {
   expect(delivered).toEqual([1]);
 });
 
-test.each([
-  [1000, ['other', 'other', 'other', 'slow user']],
-  [0, ['other', 'slow user', 'other', 'other']],
-])('pauses UID %d after a slow step only if the user is not root', async (uid, expected) => {
-  const order: string[] = [];
-  jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick'] });
-  try {
-    const slow = awaitUserTurn(uid).then(() => jest.advanceTimersByTime(100));
-    const next = awaitUserTurn(uid).then(() => order.push('slow user'));
-    for (let step = 0; step < 3; step++) await awaitUserTurn(1001).then(() => order.push('other'));
-    await turn(); // ends the measurement of the last step
-    jest.advanceTimersByTime(100);
-    await Promise.all([slow, next]);
-    await turn();
-  } finally {
-    jest.useRealTimers();
-  }
-  expect(order).toEqual(expected);
-});
-
 test('ends the wait for a turn when the request is canceled', async () => {
   const connection = new EventEmitter();
   const order: string[] = [];
