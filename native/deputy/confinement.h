@@ -1,5 +1,5 @@
 /*
- * Confines the deputy before it reads frames from the remote node, which may be untrusted. The deputy must
+ * Confines the deputy before it reads frames from the remote node. The deputy must
  * keep the user's IDs, because they decide who may signal the process. Without confinement, a memory error
  * would therefore give the remote node all of the user's access. See docs/design/privilege-separation.md.
  */

@@ -81,7 +81,6 @@ static void act_on_local_signals(struct deputy *deputy) {
     for (int number; (number = signals_take_undelivered(&deputy->signals, deputy->local_signals)) != 0;) {
         bool is_stop = number == SIGTSTP || number == SIGTTIN || number == SIGTTOU;
         if (is_stop && signals_has_continue_after_taken(&deputy->signals)) continue;
-        home_tty_suspend(&deputy->tty);
         if (!is_stop) exit_by_signal(number);
         stop_self(number);
         deputy->tty.update_due = true;
@@ -138,7 +137,6 @@ static void mirror_stop(struct deputy *deputy, uint32_t signal_number) {
     home_tty_work(&deputy->tty);
     /* The guest accessed the terminal in the background, but its group has reached the foreground since. */
     bool already_foreground = is_tty_stop && deputy->tty.channel != NULL && deputy->tty.foreground;
-    if (!already_foreground) home_tty_suspend(&deputy->tty);
     if (!already_foreground && stop_self((int)signal_number)) return;
     signals_add(&deputy->signals, SIGCONT);
     /*
@@ -204,11 +202,6 @@ static void handle_exit(struct deputy *deputy, const struct frame *frame) {
     free_control(status);
 }
 
-static void handle_tainted(struct deputy *deputy) {
-    deputy->tty.is_tainted = true;
-    if (deputy->is_stream_holder) home_tty_release(&deputy->tty, &deputy->relay.streams);
-}
-
 static void handle_deputy_frame(struct relay *relay, const struct frame *frame) {
     struct deputy *deputy = deputy_of(relay);
     struct reader reader = make_reader(frame->payload, frame->size);
@@ -226,8 +219,6 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
     case FRAME_NODE_SILENT: handle_node_silent(deputy, frame); break;
     case FRAME_HOLDER_TIMEOUT: handle_holder_timeout(deputy, frame); break;
     case FRAME_QUIT: deputy->is_tree_lost = true; break;
-    case FRAME_TAINTED: handle_tainted(deputy); break;
-    case FRAME_ROOT_ENDED: home_tty_end_input(&deputy->tty); break;
     case FRAME_CHECKPOINT: handle_checkpoint(deputy, frame); break;
     case FRAME_OFFSET: home_files_handle_offset(&relay->streams, frame); break;
     default: break;
@@ -509,7 +500,6 @@ void exit_if_done(struct deputy *deputy) {
     if (deputy->is_stream_holder) exit_stream_holder_if_done(deputy);
     if (!deputy->guest_exited || !is_output_flushed(&deputy->relay.streams)) return;
     home_tty_work(&deputy->tty);
-    home_tty_release(&deputy->tty, &deputy->relay.streams);
     relay_send(&deputy->relay);
     /*
      * The holder starts before the sentinel exits, so that a program that signals all processes of the cgroup

@@ -2,10 +2,8 @@
  * krg-homefs: a FUSE file system that gives migrated processes the files of their home node. Mode `home` runs
  * on the home node and serves the files. Mode `remote` runs on the node where the processes run, and mounts
  * the files as the root of their sandbox. The agent (krgd) starts both ends, which keep running if the agent
- * exits. Mode `export` adds files to a server that is restricted to exports. Mode `undo` rolls a job back
- * from the undo log of a server that has died.
+ * exits. Mode `undo` rolls a job back from the undo log of a server that has died.
  */
-#include "homefs/home/export-command.h"
 #include "homefs/home/home.h"
 #include "homefs/home/undo-command.h"
 #include "homefs/mapping-helper.h"
@@ -26,7 +24,6 @@ int main(int argc, char **argv) {
     init_mapping_helper(argv);
     if (argc == 3 && strcmp(argv[1], "home") == 0) run_home();
     if (argc == 3 && strcmp(argv[1], "remote") == 0) run_remote();
-    if (argc == 2 && strcmp(argv[1], "export") == 0) run_export();
     if (argc == 2 && strcmp(argv[1], "undo") == 0) run_undo();
-    die(EXIT_USAGE, "usage: krg-homefs home|remote ID, or krg-homefs export|undo");
+    die(EXIT_USAGE, "usage: krg-homefs home|remote ID, or krg-homefs undo");
 }

@@ -62,11 +62,6 @@ bool restrict_mount(int mount, unsigned long long attributes, bool recursive) {
     return mount_setattr(mount, "", AT_EMPTY_PATH | (recursive ? RECURSIVE : 0), &change, sizeof change) == 0;
 }
 
-bool relax_mount(int mount, unsigned long long attributes) {
-    struct mount_attr change = {.attr_clr = attributes};
-    return mount_setattr(mount, "", AT_EMPTY_PATH, &change, sizeof change) == 0;
-}
-
 static int open_without_links(int directory, const char *path, unsigned flags, unsigned resolve) {
     struct open_how how = {.flags = O_PATH | O_CLOEXEC | flags,
                            .resolve = resolve | RESOLVE_NO_SYMLINKS | RESOLVE_NO_MAGICLINKS};

@@ -26,9 +26,6 @@ int clone_mount(int directory, const char *path, bool recursive);
 /* Sets MOUNT_ATTR_* flags on a mount, and on its submounts if `recursive`. */
 bool restrict_mount(int mount, unsigned long long attributes, bool recursive);
 
-/* Clears MOUNT_ATTR_* flags on a mount. */
-bool relax_mount(int mount, unsigned long long attributes);
-
 /*
  * Opens `path`, relative to `directory`, with O_PATH and without following links. Returns -1 with errno on
  * failure.

@@ -36,10 +36,10 @@ static bool find_resolver_path(const char *target, char path[RUN_PATH_BYTES]) {
     return true;
 }
 
-struct run_paths list_run_paths(int root, bool is_restricted) {
+struct run_paths list_run_paths(int root) {
     struct run_paths list = {0};
     char target[RUN_PATH_BYTES - RUN_PREFIX_BYTES] = "";
-    for (size_t i = 0; !is_restricted && i < sizeof USER_PATHS / sizeof *USER_PATHS; i++)
+    for (size_t i = 0; i < sizeof USER_PATHS / sizeof *USER_PATHS; i++)
         strcpy(list.paths[list.count++], USER_PATHS[i]);
     int link = open_mount_point_or_link(root, "etc/resolv.conf");
     if (link < 0) return list;

@@ -14,10 +14,10 @@ struct run_paths {
 };
 
 /*
- * Lists the directory into which /etc/resolv.conf links, and the users' directories unless `is_restricted`.
+ * Lists the directory into which /etc/resolv.conf links, and the users' directories.
  * `root` is the home's /. The paths need not exist.
  */
-struct run_paths list_run_paths(int root, bool is_restricted);
+struct run_paths list_run_paths(int root);
 
 /*
  * Creates the mount point for a listed path, with its ancestors, in `run`, a tmpfs that stands in for /run.

@@ -22,7 +22,8 @@ static const struct syscall_rule SERVER_RULES[] = {
     ALLOW_IF(prlimit64, 0, 0), ALLOW(dup), ALLOW(dup3),
     /* Names. */
     ALLOW(openat), ALLOW(openat2), ALLOW(getdents64), ALLOW(readlink), ALLOW(readlinkat), ALLOW(mkdir), ALLOW(mkdirat),
-    ALLOW(mknodat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(rmdir), ALLOW(renameat2),
+    ALLOW(mknodat), ALLOW(linkat), ALLOW(symlinkat), ALLOW(unlinkat), ALLOW(rmdir), ALLOW(renameat),
+    ALLOW(renameat2),
     /* Attributes. */
     ALLOW(newfstatat), ALLOW(statx), ALLOW(fstatfs), ALLOW(faccessat2), ALLOW(chmod), ALLOW(fchmodat),
     ALLOW(fchownat), ALLOW(utimensat), ALLOW(getxattr), ALLOW(listxattr), ALLOW(setxattr), ALLOW(removexattr),
@@ -36,8 +37,6 @@ static const struct syscall_rule SERVER_RULES[] = {
     ALLOW_IF(fcntl, 1, F_SETLEASE),
     /* The connections to the holders of busy programs. */
     ALLOW_IF_BOTH(socketpair, 0, AF_UNIX, 1, SOCK_SEQPACKET | SOCK_CLOEXEC),
-    /* Must be last: a restricted server does not get this rule. */
-    ALLOW(symlinkat),
 };
 
 static const struct syscall_rule CLIENT_RULES[] = {
@@ -45,12 +44,6 @@ static const struct syscall_rule CLIENT_RULES[] = {
     ALLOW_IF(socket, 0, AF_INET), ALLOW_IF(socket, 0, AF_INET6), ALLOW(connect), ALLOW(mlockall), ALLOW(pread64),
     /* The state of the processes that make requests. */
     ALLOW_IF_MASKED(openat, 2, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY), ALLOW_IF(kill, 1, 0),
-};
-
-static const struct syscall_rule TEMP_BROKER_RULES[] = {
-    ALLOW(openat), ALLOW(openat2), ALLOW(getdents64), ALLOW(fstatfs), ALLOW(getxattr), ALLOW(setxattr),
-    ALLOW(mkdirat), ALLOW(mknodat), ALLOW(linkat), ALLOW(unlinkat), ALLOW(renameat2),
-    ALLOW(open_tree), ALLOW(mount_setattr), ALLOW(move_mount), ALLOW(umount2),
 };
 
 static const struct syscall_rule SHIELD_HELPER_RULES[] = {
@@ -121,13 +114,8 @@ bool allow_mapping_helper_syscalls(bool is_home) {
                    : ALLOW_ONLY_SYSCALLS(REMOTE_MAPPING_HELPER_RULES);
 }
 
-bool allow_temp_broker_syscalls(void) {
-    return ALLOW_ONLY_SYSCALLS(TEMP_BROKER_RULES);
-}
-
-bool allow_server_syscalls(bool is_restricted) {
-    size_t count = sizeof SERVER_RULES / sizeof *SERVER_RULES;
-    return allow_only_syscalls(SERVER_RULES, is_restricted ? count - 1 : count);
+bool allow_server_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(SERVER_RULES);
 }
 
 bool allow_client_syscalls(void) {

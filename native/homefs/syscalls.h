@@ -6,20 +6,14 @@
 #pragma once
 #include <stdbool.h>
 
-/*
- * For the file server on the home node. The server can neither create sockets nor execute programs. A
- * restricted server cannot create symbolic links either.
- */
-bool allow_server_syscalls(bool is_restricted);
+/* For the file server on the home node. The server can neither create sockets nor execute programs. */
+bool allow_server_syscalls(void);
 
 /* For the FUSE client on the remote node. The client can open files only for reading. */
 bool allow_client_syscalls(void);
 
 /* For the holder of a finished sandbox, which only waits. */
 bool allow_holder_syscalls(void);
-
-/* For the broker of a restricted server's temporary directories (home/temp-broker.h). */
-bool allow_temp_broker_syscalls(void);
 
 /* For the helper of home/mount-shields.h. */
 bool allow_shield_helper_syscalls(void);

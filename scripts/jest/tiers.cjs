@@ -79,8 +79,7 @@ const SANITIZED = [
   'integration/spawner',
   'integration/stream-relay',
   'integration/user-files',
-  'security/exports',
-  'security/free-space',
+  'security/file-server',
 ].map((name) => `test/${name}.test.ts`);
 
 /** The sanitized tests that check memory use, which is possible only in the ordinary build. */

@@ -7,9 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { basename, join } from 'node:path';
-import { addExports } from '../../agent/migration/sandbox/export-command';
-import type { ExportedPath } from '../../agent/migration/sandbox/exported-paths';
+import { join } from 'node:path';
 import { decodeControl, encodeControl, type NodeAddress } from '../../agent/platform/wire/control';
 import { FRAME } from '../../agent/platform/wire/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
@@ -217,14 +215,6 @@ interface SandboxOptions {
   readonly undoDirectory?: string;
   readonly uid: number;
   readonly hide?: readonly string[];
-  /** Restricts the server to the files that are exported later. */
-  readonly isRestricted?: boolean;
-  /** The user's home directory, for a restricted server. */
-  readonly userHome?: string;
-  /** The ID that marks the temporary files, for a restricted server. */
-  readonly treeId?: string;
-  /** Makes a restricted server hold back changes until FRAME.committed. */
-  readonly awaitsCommit?: boolean;
   /** The limit on open files (RLIMIT_NOFILE) with which the home end begins. */
   readonly openFiles?: number;
 }
@@ -234,18 +224,12 @@ export interface StartedHome {
   readonly home: SandboxEndpoint;
   readonly port: number;
   readonly token: Buffer;
-  /** Adds exports to a restricted server, as the agent would. Returns the granted exports. */
-  readonly exportPaths: (...requested: ExportedPath[]) => Promise<readonly ExportedPath[]>;
 }
 
 /** Starts the home end of krg-homefs. */
 export async function startHome({
   uid,
   hide = [],
-  isRestricted = false,
-  userHome,
-  treeId = randomBytes(8).toString('hex'),
-  awaitsCommit,
   openFiles,
   barrier,
   undoDirectory,
@@ -264,22 +248,14 @@ export async function startHome({
       transport: { endpoints, token },
       user,
       hiddenPaths: hide,
-      exportsOnly: isRestricted,
-      treeId,
-      awaitsCommit,
-      userName: basename(userHome ?? ''),
+      exportsOnly: false,
       locks,
       barrier,
       undoDirectory,
     }),
     FRAME.listening,
   );
-  const exportPaths: StartedHome['exportPaths'] = async (...wanted) => {
-    const granted = await addExports(NATIVE, { locks, user, home: userHome, wanted });
-    await home.request(FRAME.exportPaths);
-    return granted;
-  };
-  return { home, port, token, exportPaths };
+  return { home, port, token };
 }
 
 /**

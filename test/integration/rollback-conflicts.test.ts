@@ -38,7 +38,7 @@ const ORPHAN_BIT = 2 ** 31;
 const SAVEPOINT = 1;
 const ORIGINAL_TEXT = 'as it was before\n';
 const scratch = scratchDirectory();
-const exportedDir = join(scratch.path, 'export');
+const jobDir = join(scratch.path, 'job');
 let home: SandboxEndpoint;
 let fuse: RawFuse;
 
@@ -51,14 +51,10 @@ function createOwnedFile(path: string): string {
 
 beforeEach(async () => {
   chmodSync(scratch.path, 0o755);
-  mkdirSync(exportedDir, { recursive: true });
-  chownSync(exportedDir, UID, UID);
-  const started = await startHome({ uid: UID, isRestricted: true });
+  mkdirSync(jobDir, { recursive: true });
+  chownSync(jobDir, UID, UID);
+  const started = await startHome({ uid: UID });
   home = started.home;
-  await started.exportPaths(
-    { path: scratch.path, access: 'READ_ONLY' },
-    { path: exportedDir, access: 'WRITABLE' },
-  );
   fuse = await RawFuse.connect(started.port, started.token);
   await setSavepoint(SAVEPOINT);
 });
@@ -77,7 +73,7 @@ const setSavepoint = (number: number, pid = JOB): Promise<Buffer> =>
 /**
  * Opens `path` and writes `text` on behalf of the process tree `pid`.
  *
- * @param claimedNode a false FUSE node ID to send with the write, as a malicious remote node might
+ * @param claimedNode a false FUSE node ID to send with the write
  * @returns the errno, or 0 on success
  */
 async function write(
@@ -108,13 +104,13 @@ function writeRequest(handle: bigint, flags: number, offset: number, text: strin
   return Buffer.concat([header, Buffer.from(text)]);
 }
 
-/** Creates a file in the exported directory on behalf of the job. */
+/** Creates a file in the job's directory on behalf of the job. */
 async function create(name: string, mode = 0o644): Promise<void> {
   fuse.pid = JOB;
   const createArgs = Buffer.from(Uint32Array.of(READ_WRITE, mode, 0, 0).buffer);
   await fuse.request(
     FUSE.create,
-    await fuse.lookupPath(exportedDir),
+    await fuse.lookupPath(jobDir),
     Buffer.concat([createArgs, Buffer.from(`${name}\0`)]),
   );
 }
@@ -143,14 +139,14 @@ async function awaitInvalidation(file: string): Promise<void> {
 }
 
 test('restores data that the job overwrote', async () => {
-  const file = createOwnedFile('export/own');
+  const file = createOwnedFile('job/own');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
 });
 
 test("does not mistake the job's concurrent writes for changes by other processes", async () => {
-  const file = createOwnedFile('export/busy');
+  const file = createOwnedFile('job/busy');
   const node = await fuse.lookupPath(file);
   const handle = await open(node, READ_WRITE);
   const count = 5000;
@@ -167,7 +163,7 @@ test("does not mistake the job's concurrent writes for changes by other processe
 });
 
 test('keeps the writes of another process tree to the same file', async () => {
-  const [overwritten, log] = [createOwnedFile('export/shared'), createOwnedFile('export/log')];
+  const [overwritten, log] = [createOwnedFile('job/shared'), createOwnedFile('job/log')];
   for (const [index, pid] of [OTHER, JOB, OTHER].entries()) {
     expect(await write(pid, overwritten, READ_WRITE, 3 * index, `-${pid}`)).toBe(0);
     expect(await write(pid, log, READ_WRITE | APPEND, 0, `${pid}\n`)).toBe(0);
@@ -183,7 +179,7 @@ test.each([
   ['another process tree', true],
 ])("keeps the job's new file while %s has the file open for writing", async (_writer, isRemote) => {
   await create('new'); // the job's own handle stays open, and is no obstacle
-  const file = join(exportedDir, 'new');
+  const file = join(jobDir, 'new');
   const reader = openSync(file, 'r');
   fuse.pid = OTHER;
   const node = await fuse.lookupPath(file);
@@ -199,7 +195,7 @@ test.each([
 
 test("keeps the job's new unreadable file while another process has the file open for writing", async () => {
   await create('new', 0o200);
-  const writer = openSync(join(exportedDir, 'new'), 'a');
+  const writer = openSync(join(jobDir, 'new'), 'a');
   expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
   closeSync(writer);
   expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
@@ -212,24 +208,24 @@ test.each([
   'if the job has renamed %s that another process has open for writing, reports %s',
   async (age, outcome) => {
     if (age === 'a new file') await create('first');
-    else createOwnedFile('export/first');
+    else createOwnedFile('job/first');
     await setSavepoint(SAVEPOINT + 1); // the log keeps the creation and the rename as separate records
     fuse.pid = JOB;
-    const directory = await fuse.lookupPath(exportedDir);
+    const directory = await fuse.lookupPath(jobDir);
     const names = Buffer.from('first\0second\0');
     await fuse.request(
       FUSE.rename,
       directory,
       Buffer.concat([Buffer.from(BigUint64Array.of(BigInt(directory)).buffer), names]),
     );
-    const writer = openSync(join(exportedDir, 'second'), 'r+');
+    const writer = openSync(join(jobDir, 'second'), 'r+');
     expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe(outcome);
     closeSync(writer);
   },
 );
 
 test("rolls back the changes of the job's orphaned descendants", async () => {
-  const file = createOwnedFile('export/log');
+  const file = createOwnedFile('job/log');
   expect(await write(JOB + ORPHAN_BIT, file, READ_WRITE | APPEND, 0, 'orphan\n')).toBe(0);
   expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('ROLLED_BACK');
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
@@ -250,7 +246,7 @@ function changeByMapping(file: string): void {
 }
 
 test('keeps changes that another process made through a mapping', async () => {
-  const file = createOwnedFile('export/mapped');
+  const file = createOwnedFile('job/mapped');
   expect(await write(JOB, file, READ_WRITE, 3, 'JOB')).toBe(0);
   changeByMapping(file);
   expect(await write(JOB, file, READ_WRITE, 3, 'BOJ')).toBe(0);
@@ -258,7 +254,7 @@ test('keeps changes that another process made through a mapping', async () => {
   expect(readFileSync(file, 'utf8')).toBe(`newBOJ${ORIGINAL_TEXT.slice(6)}`);
 });
 
-test('rolls nothing back in a file that the remote node may only read', async () => {
+test('rolls nothing back in a file that the job has opened only for reading', async () => {
   const file = createOwnedFile('public');
   expect(await write(JOB, file, READ, 0, 'JOB')).toBe(constants.errno.EBADF);
   changeByMapping(file);
@@ -268,7 +264,7 @@ test('rolls nothing back in a file that the remote node may only read', async ()
 });
 
 test('changes no file while another process holds a lock on one, and rolls back afterward', async () => {
-  const file = createOwnedFile('export/locked');
+  const file = createOwnedFile('job/locked');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   const lock =
     'import fcntl, sys; fcntl.lockf(file := open(sys.argv[1]), fcntl.LOCK_SH); print(flush=True); input()';
@@ -283,7 +279,7 @@ test('changes no file while another process holds a lock on one, and rolls back 
 });
 
 test('keeps lines that another process appended before a later savepoint', async () => {
-  const log = createOwnedFile('export/log');
+  const log = createOwnedFile('job/log');
   const append = (): Promise<number> => write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n');
   await append();
   appendFileSync(log, 'others\n');
@@ -296,12 +292,12 @@ test('keeps lines that another process appended before a later savepoint', async
 describe('while the connection to the remote node is stalled', () => {
   /** Blocks the server's threads in their sends, including the thread that handles fanotify events. */
   async function stallConnection(): Promise<void> {
-    const [large, chunkBytes] = [createOwnedFile('export/large'), 1 << 20];
+    const [large, chunkBytes] = [createOwnedFile('job/large'), 1 << 20];
     truncateSync(large, chunkBytes);
     const node = await fuse.lookupPath(large);
     const request = writeRequest(await open(node, READ), READ, 0, '');
     request.writeUInt32LE(chunkBytes, 16); // a read request has the layout of a write request
-    const markStalled = await prepareWrite(createOwnedFile('export/stalled'));
+    const markStalled = await prepareWrite(createOwnedFile('job/stalled'));
     fuse.socket.pause();
     for (let count = 0; count < 48; count++) fuse.send(FUSE.read, node, request);
     await markStalled();
@@ -323,7 +319,7 @@ describe('while the connection to the remote node is stalled', () => {
   }
 
   test('does not count a write just before the savepoint as a conflict, and still invalidates the file', async () => {
-    const file = createOwnedFile('export/earlier');
+    const file = createOwnedFile('job/earlier');
     const writeAsJob = await prepareWrite(file);
     await stallConnection();
     appendFileSync(file, 'others\n');
@@ -337,7 +333,7 @@ describe('while the connection to the remote node is stalled', () => {
   });
 
   test('keeps a write just before the rollback that changes neither the size nor the mtime', async () => {
-    const [file, times] = [createOwnedFile('export/later'), createOwnedFile('times')];
+    const [file, times] = [createOwnedFile('job/later'), createOwnedFile('times')];
     await write(JOB, file, READ_WRITE, 0, 'JOB');
     execFileSync('touch', ['-r', file, times]);
     await stallConnection();
@@ -351,7 +347,7 @@ describe('while the connection to the remote node is stalled', () => {
 });
 
 test('keeps lines that another process appended to a file that the job created', async () => {
-  const log = join(exportedDir, 'new');
+  const log = join(jobDir, 'new');
   await create('new');
   await write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n');
   appendFileSync(log, 'others\n');
@@ -362,7 +358,7 @@ test('keeps lines that another process appended to a file that the job created',
 });
 
 test('keeps a file that the job created, another process wrote and the job overwrote', async () => {
-  const file = join(exportedDir, 'made');
+  const file = join(jobDir, 'made');
   await create('made');
   await write(JOB, file, READ_WRITE, 0, 'JOB');
   writeFileSync(file, 'others');
@@ -373,7 +369,7 @@ test('keeps a file that the job created, another process wrote and the job overw
 });
 
 test('keeps data that another process wrote after the job had migrated away', async () => {
-  const file = createOwnedFile('export/config');
+  const file = createOwnedFile('job/config');
   await write(JOB, file, READ_WRITE, 0, 'JOB');
   const left = Date.now();
   appendFileSync(file, 'others\n');
@@ -383,7 +379,7 @@ test('keeps data that another process wrote after the job had migrated away', as
 });
 
 test('rolls nothing back if a change cannot be attributed to a process tree', async () => {
-  const files = ['one', 'two'].map((name) => createOwnedFile(join('export', name)));
+  const files = ['one', 'two'].map((name) => createOwnedFile(join('job', name)));
   for (const [index, file] of files.entries())
     await write(index === 0 ? JOB : UNKNOWN, file, READ_WRITE, 0, 'JOB');
   expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('LOG_INCOMPLETE');
@@ -391,7 +387,7 @@ test('rolls nothing back if a change cannot be attributed to a process tree', as
 });
 
 test('rolls back one of two failed process trees even if the other tree has a conflict', async () => {
-  const [jobFile, touched] = [createOwnedFile('export/of-job'), createOwnedFile('export/of-other')];
+  const [jobFile, touched] = [createOwnedFile('job/of-job'), createOwnedFile('job/of-other')];
   await setSavepoint(SAVEPOINT + 1, OTHER);
   await write(JOB, jobFile, READ_WRITE, 0, 'JOB');
   await write(OTHER, touched, READ_WRITE, 0, 'TWO');
@@ -408,7 +404,7 @@ test('rolls back one of two failed process trees even if the other tree has a co
 });
 
 test('does not report a complete rollback for a process tree without a savepoint', async () => {
-  await write(OTHER, createOwnedFile('export/unmarked'), READ_WRITE, 0, 'TWO');
+  await write(OTHER, createOwnedFile('job/unmarked'), READ_WRITE, 0, 'TWO');
   expect(await rollBack(savepointOf(SAVEPOINT, OTHER))).toBe('LOG_INCOMPLETE');
 });
 
@@ -420,7 +416,7 @@ test('replies with the newer savepoint when asked to set an older savepoint', as
 test.each([0, APPEND])(
   'does not truncate a file whose node ID was sent with a write to another file (flags %i)',
   async (flag) => {
-    const [thesis, jobFile] = [createOwnedFile('thesis'), createOwnedFile('export/empty')];
+    const [thesis, jobFile] = [createOwnedFile('thesis'), createOwnedFile('job/empty')];
     truncateSync(jobFile);
     const claimedNode = await fuse.lookupPath(thesis);
     expect(
@@ -432,20 +428,20 @@ test.each([0, APPEND])(
 );
 
 test('keeps a file that another process has moved and then changed', async () => {
-  const [file, folder] = [createOwnedFile('export/moved'), join(scratch.path, 'kept')];
+  const [file, folder] = [createOwnedFile('job/moved'), join(scratch.path, 'kept')];
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   mkdirSync(folder);
   renameSync(file, join(folder, 'moved'));
   appendFileSync(join(folder, 'moved'), 'others\n');
-  await fuse.lookupPath(exportedDir);
+  await fuse.lookupPath(jobDir);
   expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
   expect(readFileSync(join(folder, 'moved'), 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'JOB')}others\n`);
 });
 
 test("skips the rollback of all the job's overwrites if another process has replaced one of the files", async () => {
-  const [config, data] = [createOwnedFile('export/replaced'), createOwnedFile('export/data')];
+  const [config, data] = [createOwnedFile('job/replaced'), createOwnedFile('job/data')];
   for (const file of [config, data]) await write(JOB, file, READ_WRITE, 0, 'JOB');
-  renameSync(createOwnedFile('export/edited'), config);
+  renameSync(createOwnedFile('job/edited'), config);
   expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
   expect([config, data].map((file) => readFileSync(file, 'utf8'))).toEqual([
     ORIGINAL_TEXT,
@@ -454,9 +450,9 @@ test("skips the rollback of all the job's overwrites if another process has repl
 });
 
 test('reports appended lines as not rolled back if another process copied them into a replacement file', async () => {
-  const log = createOwnedFile('export/rewritten');
+  const log = createOwnedFile('job/rewritten');
   expect(await write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n')).toBe(0);
-  const edited = createOwnedFile('export/edited');
+  const edited = createOwnedFile('job/edited');
   writeFileSync(edited, readFileSync(log));
   renameSync(edited, log);
   expect(await rollBack(savepointOf(SAVEPOINT, JOB))).toBe('CONFLICT');
@@ -464,14 +460,13 @@ test('reports appended lines as not rolled back if another process copied them i
 });
 
 test('keeps the changes of other processes when the fanotify queue overflows', async () => {
-  const file = createOwnedFile('export/changed');
+  const file = createOwnedFile('job/changed');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   const maxQueuedEvents = Number(readFileSync('/proc/sys/fs/fanotify/max_queued_events', 'utf8'));
   const signalHome = (signal: NodeJS.Signals): void =>
     home.pids().forEach((pid) => process.kill(Number(pid), signal));
   signalHome('SIGSTOP');
-  for (let number = 0; number <= 2 * maxQueuedEvents; number++)
-    writeFileSync(join(exportedDir, `${number}`), '');
+  for (let number = 0; number <= 2 * maxQueuedEvents; number++) writeFileSync(join(jobDir, `${number}`), '');
   appendFileSync(file, 'others\n');
   signalHome('SIGCONT');
   await awaitInvalidation(file);

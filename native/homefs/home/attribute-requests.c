@@ -6,11 +6,8 @@
 #include "homefs/home/attribute-requests.h"
 
 #include "homefs/home/busy-programs.h"
-#include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/entries.h"
-#include "homefs/home/exports.h"
-#include "homefs/home/free-space.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/page-twins.h"
@@ -75,19 +72,14 @@ static int change_no_attribute(int fd) {
 }
 
 /* Applies a FUSE_SETATTR request. Returns 0, or -1 with errno. */
-static int change_attributes(const struct fuse_setattr_in *in, uint32_t tree_pid, int fd, bool is_directory) {
+static int change_attributes(const struct fuse_setattr_in *in, uint32_t tree_pid, int fd) {
     if ((in->valid & (FATTR_MODE | FATTR_UID | FATTR_GID | FATTR_SIZE | FATTR_ATIME | FATTR_MTIME)) == 0)
         return change_no_attribute(fd);
-    mode_t mode = permitted_mode(in->mode & 07777, is_directory);
-    /* A restore must give a deleted directory its former mode. No job uses the temporary path. */
-    if (is_directory && mode != (in->mode & 07777) && is_ghost(fd)) mode = in->mode & 07777;
     uid_t uid = (in->valid & FATTR_UID) != 0 ? in->uid : (uid_t)-1;
     gid_t gid = (in->valid & FATTR_GID) != 0 ? in->gid : (gid_t)-1;
-    if ((in->valid & FATTR_MODE) != 0 && !may_change_mode(fd)) return errno = EPERM, -1;
-    if (is_directory && !may_change_group(fd, gid)) return errno = EPERM, -1;
     if ((in->valid & (FATTR_UID | FATTR_GID)) != 0 && fchownat(fd, "", uid, gid, AT_EMPTY_PATH) != 0)
         return -1;
-    if ((in->valid & FATTR_MODE) != 0 && chmod(proc_path(fd), mode) != 0) return -1;
+    if ((in->valid & FATTR_MODE) != 0 && chmod(proc_path(fd), in->mode & 07777) != 0) return -1;
     if ((in->valid & FATTR_SIZE) != 0 && change_size(in, tree_pid, fd) != 0) return -1;
     if ((in->valid & (FATTR_ATIME | FATTR_MTIME)) == 0) return 0;
     const struct timespec times[2] = {
@@ -102,10 +94,8 @@ int do_setattr(struct request *request) {
     if (fd < 0) return fd;
     uint32_t changes = in->valid & (FATTR_SIZE | FATTR_MTIME);
     if (changes == FATTR_MTIME) log_time_change(request->in.pid, fd);
-    bool is_directory = type_of_node(request->in.nodeid) == S_IFDIR;
-    int result = change_attributes(in, request->in.pid, fd, is_directory) != 0
-                     ? -errno
-                     : reply_with_attributes(request, fd);
+    int result =
+        change_attributes(in, request->in.pid, fd) != 0 ? -errno : reply_with_attributes(request, fd);
     if (result >= 0 && (changes & FATTR_SIZE) != 0) record_zeroed(request->in.nodeid, in->size, INT64_MAX);
     if (changes != 0) finish_file_change(request->in.pid, fd);
     unpin_node(request->in.nodeid);
@@ -135,7 +125,7 @@ int do_statfs(struct request *request) {
     struct statfs system;
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
-    int result = stat_usable_space(fd, &system) != 0 ? -errno : (int)sizeof *out;
+    int result = fstatfs(fd, &system) != 0 ? -errno : (int)sizeof *out;
     unpin_node(request->in.nodeid);
     *out = (struct fuse_statfs_out){.st = {.blocks = system.f_blocks,
                                            .bfree = system.f_bfree,
@@ -157,12 +147,7 @@ int do_setxattr(struct request *request) {
         return -EINVAL;
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
-    int result = -EOPNOTSUPP;
-    if (may_change_attribute(fd, request->name)) {
-        bool is_set = has_space_for_attribute(fd, in->size) &&
-                      setxattr(proc_path(fd), request->name, value, in->size, (int)in->flags) == 0;
-        result = is_set ? 0 : -errno;
-    }
+    int result = setxattr(proc_path(fd), request->name, value, in->size, (int)in->flags) != 0 ? -errno : 0;
     unpin_node(request->in.nodeid);
     return request->is_in_doubt && result == -EEXIST ? 0 : result;
 }
@@ -215,9 +200,7 @@ int do_getxattr(struct request *request) {
 int do_removexattr(struct request *request) {
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
-    int result = -EOPNOTSUPP;
-    if (may_change_attribute(fd, request->name))
-        result = removexattr(proc_path(fd), request->name) != 0 ? -errno : 0;
+    int result = removexattr(proc_path(fd), request->name) != 0 ? -errno : 0;
     unpin_node(request->in.nodeid);
     return request->is_in_doubt && result == -ENODATA ? 0 : result;
 }

@@ -20,9 +20,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The remote node decides what counts as executed, and holders are outside the limits of the user's cgroup.
- */
-enum { MAX_HOLDERS = 256, MAX_RESTRICTED_HOLDERS = 16 };
+/* Holders are outside the limits of the user's cgroup. */
+enum { MAX_HOLDERS = 256 };
 enum { HOLDER_TIMEOUT_MS = 30000, BUSY_PAUSE_MS = 5, MAX_BUSY_ATTEMPTS = 200 };
 enum { PAGE_BYTES = 4096 };
 #define HELPER_NAME "krg-busy"
@@ -123,8 +122,7 @@ static void interrupt_wait(int number) {
     (void)number;
 }
 
-static _Noreturn void run_helper(int server, const struct user *user, uint64_t capabilities,
-                                 size_t max_holders) {
+static _Noreturn void run_helper(int server, const struct user *user, uint64_t capabilities) {
     sigset_t blocked, waiting;
     set_helper_title(HELPER_NAME);
     close_all_except(STDIN_FILENO, &server, 1);
@@ -134,7 +132,7 @@ static _Noreturn void run_helper(int server, const struct user *user, uint64_t c
     sigdelset(&waiting, SIGCHLD);
     signal(SIGCHLD, interrupt_wait);
     /* A security policy can forbid executable anonymous memory, and an exit would end the server. */
-    if (dl_iterate_phdr(detach_from_program, NULL) != 1) max_holders = 0;
+    const size_t max_holders = dl_iterate_phdr(detach_from_program, NULL) == 1 ? MAX_HOLDERS : 0;
     if (!switch_credentials(user, capabilities | 1ULL << CAP_CHECKPOINT_RESTORE) ||
         !allow_busy_helper_syscalls())
         _exit(1);
@@ -153,12 +151,11 @@ static _Noreturn void run_helper(int server, const struct user *user, uint64_t c
 
 static int helper = -1;
 
-bool start_busy_helper(const struct user *user, uint64_t capabilities, bool is_restricted) {
+bool start_busy_helper(const struct user *user, uint64_t capabilities) {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return false;
     pid_t pid = fork();
-    if (pid == 0)
-        run_helper(ends[1], user, capabilities, is_restricted ? MAX_RESTRICTED_HOLDERS : MAX_HOLDERS);
+    if (pid == 0) run_helper(ends[1], user, capabilities);
     close(ends[1]);
     helper = ends[0];
     return pid > 0;

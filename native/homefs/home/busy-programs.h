@@ -12,7 +12,7 @@
  * `capabilities`, plus CAP_CHECKPOINT_RESTORE. Call as root, before supervise_worker(). Returns false with
  * errno.
  */
-bool start_busy_helper(const struct user *user, uint64_t capabilities, bool is_restricted);
+bool start_busy_helper(const struct user *user, uint64_t capabilities);
 
 int busy_helper_descriptor(void);
 

@@ -14,7 +14,6 @@
 #include "homefs/home/recalls.h"
 #include "homefs/home/replies.h"
 #include "homefs/home/watches.h"
-#include "lib/errors.h"
 #include "lib/supervisor.h"
 
 #include <errno.h>
@@ -88,9 +87,9 @@ void set_invalidation_eventfds(int unapplied, int progress) {
     progress_fd = progress;
 }
 
-bool init_invalidation(bool limits_marks) {
+bool init_invalidation(void) {
     state = allocate_shared(sizeof *state, false);
-    return init_watches(limits_marks) && init_event_queue();
+    return init_watches() && init_event_queue();
 }
 
 /*
@@ -176,18 +175,6 @@ void invalidate_names_below(uint32_t top) {
         uint32_t directory = is_node_below(id, top) ? name_of_node(id, name) : 0;
         if (directory != 0) invalidate_mount_name(directory, name, false);
     }
-}
-
-static void *run_invalidate_all(void *unused) {
-    invalidate_all();
-    return unused;
-}
-
-void invalidate_all_in_background(void) {
-    pthread_t thread;
-    if (pthread_create(&thread, NULL, run_invalidate_all, NULL) != 0)
-        die(EXIT_REFUSED, "cannot create a thread");
-    pthread_detach(thread);
 }
 
 bool track_negative_entry(uint32_t directory, const char *name) {

@@ -12,9 +12,9 @@
 
 /*
  * Creates the fanotify group. Call as root, before supervise_worker(). Returns false with errno if this
- * kernel cannot watch directories. See init_fanotify_groups() for `limits_marks`.
+ * kernel cannot watch directories.
  */
-bool init_invalidation(bool limits_marks);
+bool init_invalidation(void);
 
 /*
  * Recovers the watches; call in each worker process. `is_restart` means that the previous worker was
@@ -68,12 +68,6 @@ void send_change(const struct change *change);
 
 /* Drops the pages of a file from the remote cache. Later barriers wait until the pages are gone. */
 void invalidate_pages(uint32_t id);
-
-/*
- * Runs invalidate_all() in a new thread. For the thread that serves the agent: an untrusted node could
- * otherwise postpone the server's shutdown for as long as it likes, by reading slowly.
- */
-void invalidate_all_in_background(void);
 
 /*
  * Invalidates the name of a mount point. If `is_unmounted`, the remote kernel detaches its mount immediately,

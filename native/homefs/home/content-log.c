@@ -10,7 +10,6 @@
 #include "homefs/home/content-log.h"
 
 #include "homefs/home/dry-run.h"
-#include "homefs/home/free-space.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/undo-store.h"
@@ -214,9 +213,7 @@ static bool store_block(const struct change *file_change, int reader, uint64_t o
     static char block[BLOCK_BYTES];
     struct change *at = allocate_change(), change = *file_change;
     ssize_t length = pread(reader, block, BLOCK_BYTES, (off_t)offset);
-    if (length < 0 || !has_space_for_write(store_fd, (uint64_t)store_offset(at), (uint64_t)length) ||
-        pwrite(store_fd, block, (size_t)length, store_offset(at)) != length)
-        return false;
+    if (length < 0 || pwrite(store_fd, block, (size_t)length, store_offset(at)) != length) return false;
     change.offset = offset;
     change.size = (uint64_t)length;
     add_change(at, change);
@@ -297,8 +294,8 @@ static void log_overwrite_locked(uint32_t tree_pid, int file, uint64_t from, uin
 
 void log_overwrite(uint32_t tree_pid, int file, uint64_t from, uint64_t to) {
     /*
-     * An untrusted remote node can request a write through a read-only handle. Log nothing in that case, so
-     * that a rollback never writes to a file that the node may only read.
+     * A write through a read-only handle fails. Log nothing in that case, so that a rollback never writes
+     * to a file that was only opened for reading.
      */
     if (latest_savepoint() == 0 || (fcntl(file, F_GETFL) & (O_PATH | O_ACCMODE)) == O_RDONLY) return;
     pthread_mutex_lock(&state_lock);

@@ -32,7 +32,6 @@ struct listing {
     struct fuse_dirent *last; /* NULL: the listing is empty */
     int directory;
     bool with_attributes;
-    uint64_t dev;
 };
 
 static void add_attributes(const struct listing *listing, struct fuse_entry_out *out, const char *name) {
@@ -54,8 +53,7 @@ static bool add_name(struct listing *listing, const struct linux_dirent64 *from)
     memset(listing->at, 0, size);
     if (listing->with_attributes) add_attributes(listing, (void *)listing->at, from->d_name);
     struct fuse_dirent *entry = (void *)(listing->at + prefix_bytes);
-    entry->ino =
-        exported_inode_number(listing->dev, from->d_ino, from->d_type == 4 /* DT_DIR */ ? S_IFDIR : 0);
+    entry->ino = from->d_ino;
     entry->off = (uint64_t)from->d_off;
     entry->namelen = (uint32_t)length;
     entry->type = from->d_type;
@@ -88,8 +86,7 @@ static int list_directory(struct request *request, int directory) {
                               .at = body,
                               .end = body + (in->size < MAX_DATA_BYTES ? in->size : MAX_DATA_BYTES),
                               .directory = directory,
-                              .with_attributes = request->in.opcode == FUSE_READDIRPLUS,
-                              .dev = file.st_dev};
+                              .with_attributes = request->in.opcode == FUSE_READDIRPLUS};
     /* Read about as many entries as fit in the reply, so that few entries have to be read twice. */
     size_t wanted = (size_t)(listing.end - body) / (listing.with_attributes ? 5 : 1);
     wanted = wanted < 1024 ? 1024 : wanted > sizeof names ? sizeof names : wanted;

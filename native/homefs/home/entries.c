@@ -6,12 +6,10 @@
 #include "homefs/home/entries.h"
 
 #include "homefs/home/cache-invalidation.h"
-#include "homefs/home/exports.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/mount-points.h"
 #include "homefs/home/proc-path.h"
-#include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
 #include "homefs/protocol.h"
 
@@ -30,16 +28,9 @@ static const uint64_t LONG_TTL_S = 3600;
  */
 static const uint64_t SHORT_TTL_S = 1;
 
-uint64_t exported_inode_number(uint64_t dev, uint64_t ino, uint32_t type) {
-    static uint64_t root_dev;
-    struct stat file;
-    if (root_dev == 0 && fstat(home_root_descriptor(), &file) == 0) root_dev = file.st_dev;
-    return is_server_restricted() && type == S_IFDIR && dev != root_dev ? ino ^ dev << 40 : ino;
-}
-
 static void fill_attributes(struct fuse_attr *attributes, const struct stat *file) {
     *attributes = (struct fuse_attr){
-        .ino = exported_inode_number(file->st_dev, file->st_ino, file->st_mode & S_IFMT),
+        .ino = file->st_ino,
         .size = (uint64_t)file->st_size,
         .blocks = (uint64_t)file->st_blocks,
         .atime = (uint64_t)file->st_atim.tv_sec,
@@ -78,24 +69,19 @@ static int check_file(int fd, struct stat *file, uint32_t directory, const char 
     uint64_t dev, ino;
     identify_node(directory, &dev, &ino);
     if (fstat(fd, file) != 0) return -errno;
-    return is_hidden(dev, ino, name, file->st_dev) || !may_serve(fd, file) ? -EACCES : 0;
+    return is_hidden(dev, ino, name, file->st_dev) ? -EACCES : 0;
 }
 
 /*
- * Watches directories, files with several hard links, and files that are mounted singly in a restricted
- * server's view, whose real directory has no watch. Called repeatedly, because a directory may have
+ * Watches directories, and files with several hard links. Called repeatedly, because a directory may have
  * become readable, or a file may have gained a link. Refreshes `file` after adding a watch, so that no change
  * is missed in between.
  */
 static void ensure_watched(uint32_t id, struct stat *file) {
-    uint64_t parent_dev, parent_ino;
-    identify_node(parent_of_node(id), &parent_dev, &parent_ino);
-    bool wanted =
-        (S_ISDIR(file->st_mode) || file->st_nlink > 1 || is_skeleton_device(parent_dev)) && !has_watch(id);
+    bool wanted = (S_ISDIR(file->st_mode) || file->st_nlink > 1) && !has_watch(id);
     int fd = wanted ? pin_node(id) : -1;
     if (fd < 0) return;
-    /* The stand-in for a temporary directory gets no events when the real directory changes. */
-    if (!is_temp_directory(fd)) watch_node(id, fd);
+    watch_node(id, fd);
     fstat(fd, file);
     unpin_node(id);
 }
@@ -127,14 +113,9 @@ int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
 
 int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name,
                bool is_for_listing) {
-    bool is_free = is_temp_directory(fd) && refresh_temp_entry(fd, name) == -ENOENT;
     int found = open_child(fd, directory, name, is_for_listing);
     if (found >= 0) return make_entry(entry, found, directory, name);
     if (found != -ENOENT) return found;
-    /* The file may well exist, so a program must not conclude that the file is missing. */
-    uint64_t dev, ino;
-    identify_node(directory, &dev, &ino);
-    if (is_skeleton_device(dev) && !is_free) return -EACCES;
     memset(entry, 0, sizeof *entry);
     entry->entry_valid = track_negative_entry(directory, name) ? LONG_TTL_S : 0;
     return 0;

@@ -32,11 +32,3 @@ int make_stale_entry(struct fuse_entry_out *entry, uint32_t type, uint32_t direc
 
 /* Fills in the attributes of the inode `id`, which is open as `fd`. Returns 0 or -errno. */
 int make_attributes(struct fuse_attr_out *out, int fd, uint32_t id);
-
-/*
- * Returns the inode number that remote processes see. This is normally the real number, because processes
- * remember inode numbers across a migration. A restricted server mixes the device number into
- * those of directories: all exports appear as one FUSE mount, where a directory with its ancestor's number
- * would look like a loop.
- */
-uint64_t exported_inode_number(uint64_t dev, uint64_t ino, uint32_t type);

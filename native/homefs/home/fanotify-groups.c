@@ -2,8 +2,6 @@
 #include "homefs/home/fanotify-groups.h"
 
 #include "homefs/home/proc-path.h"
-#include "lib/clock.h"
-#include "lib/supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,21 +9,14 @@
 #include <sys/epoll.h>
 #include <sys/fanotify.h>
 #include <sys/prctl.h>
-#include <time.h>
 #include <unistd.h>
 
 static int groups[MAX_FANOTIFY_GROUPS], indicator;
 static size_t group_count;
 
-/* NULL without limits. Outlives a worker, which a client can replace by opening a new session. */
-static struct {
-    long long started_us; /* of the mark in progress; 0: none */
-    long long resume_us;  /* the earliest time for the next mark */
-} *pacing;
-
 static void create_groups(size_t wanted) {
     const unsigned flags = FAN_CLASS_NOTIF | FAN_CLOEXEC | FAN_NONBLOCK | FAN_REPORT_DFID_NAME |
-                           FAN_REPORT_FID | (pacing != NULL ? 0 : FAN_UNLIMITED_MARKS);
+                           FAN_REPORT_FID | FAN_UNLIMITED_MARKS;
     for (group_count = 0; group_count < wanted; group_count++) {
         int group = groups[group_count] = fanotify_init(flags, O_RDONLY | O_CLOEXEC);
         if (epoll_ctl(indicator, EPOLL_CTL_ADD, group, &(struct epoll_event){.events = EPOLLIN}) != 0) return;
@@ -37,9 +28,8 @@ static void create_groups(size_t wanted) {
  * for each user and remote node, and for each job. Every server therefore charges its groups to an unused UID
  * of its own, and keeps root's capabilities meanwhile.
  */
-bool init_fanotify_groups(bool limits_marks) {
+bool init_fanotify_groups(void) {
     static const uid_t FIRST_UNUSED_UID = 0xff000000;
-    if (limits_marks) pacing = allocate_shared(sizeof *pacing, true);
     indicator = epoll_create1(EPOLL_CLOEXEC);
     int secure_bits = prctl(PR_GET_SECUREBITS);
     bool keeps_capabilities = prctl(PR_SET_SECUREBITS, secure_bits | SECBIT_NO_SETUID_FIXUP) == 0;
@@ -58,43 +48,12 @@ size_t list_fanotify_groups(int *into, size_t count) {
     return count;
 }
 
-static bool add_to_any_group(int fd, uint64_t events) {
+bool add_fanotify_mark(int fd, uint64_t events) {
     for (size_t i = 0; i < group_count; i++) {
         if (fanotify_mark(groups[i], FAN_MARK_ADD, events, AT_FDCWD, proc_path(fd)) == 0) return true;
         if (errno != EXDEV) break;
     }
     return false;
-}
-
-static long long thread_cpu_us(void) {
-    struct timespec used;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-    return used.tv_sec * 1000000LL + used.tv_nsec / 1000;
-}
-
-static void finish_mark(long long cost_us) {
-    enum { SLOW_MARK_US = 2000, PAUSE_FACTOR = 19 };
-    if (cost_us > SLOW_MARK_US) pacing->resume_us = now_us() + PAUSE_FACTOR * cost_us;
-    pacing->started_us = 0;
-}
-
-void recover_fanotify_marks(void) {
-    if (pacing != NULL && pacing->started_us != 0) finish_mark(now_us() - pacing->started_us);
-}
-
-/*
- * For a directory's mark, the kernel visits all cached entries without preemption, and each lookup of an
- * absent name adds such an entry. A pause after a slow mark keeps a client from occupying a CPU in that way.
- */
-bool add_fanotify_mark(int fd, uint64_t events) {
-    if (pacing == NULL) return add_to_any_group(fd, events);
-    for (long long left_us; (left_us = pacing->resume_us - now_us()) > 0;)
-        nanosleep(&(struct timespec){left_us / 1000000, left_us % 1000000 * 1000}, NULL);
-    pacing->started_us = now_us();
-    const long long start_us = thread_cpu_us();
-    const bool is_added = add_to_any_group(fd, events);
-    finish_mark(thread_cpu_us() - start_us);
-    return is_added;
 }
 
 void remove_fanotify_mark(int fd, uint64_t events) {

@@ -11,15 +11,8 @@
 
 enum { MAX_FANOTIFY_GROUPS = 16 };
 
-/*
- * Call as root, before supervise_worker(). Returns false if fanotify is unavailable. Each mark keeps an inode
- * in memory. With `limits_marks`, fs.fanotify.max_user_marks applies, which by default allows about 1 % of
- * the memory.
- */
-bool init_fanotify_groups(bool limits_marks);
-
-/* Accounts for a mark during which the previous worker has ended. Call at the start of each worker. */
-void recover_fanotify_marks(void);
+/* Call as root, before supervise_worker(). Returns false if fanotify is unavailable. */
+bool init_fanotify_groups(void);
 
 /* Returns a descriptor that poll(2) reports as readable while any group has events. */
 int fanotify_indicator(void);
@@ -27,10 +20,7 @@ int fanotify_indicator(void);
 /* Appends the descriptors of at most MAX_FANOTIFY_GROUPS groups to `into`, and returns the new count. */
 size_t list_fanotify_groups(int *into, size_t count);
 
-/*
- * Watches the file `fd` for `events`. Returns false if no group accepts the file. With `limits_marks`, slow
- * marks take at most 5 % of the time, provided that only one thread calls this function at a time.
- */
+/* Watches the file `fd` for `events`. Returns false if no group accepts the file. */
 bool add_fanotify_mark(int fd, uint64_t events);
 
 void remove_fanotify_mark(int fd, uint64_t events);

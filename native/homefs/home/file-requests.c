@@ -8,14 +8,11 @@
 #include "homefs/home/busy-programs.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/entries.h"
-#include "homefs/home/exports.h"
-#include "homefs/home/free-space.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/locks.h"
 #include "homefs/home/page-twins.h"
 #include "homefs/home/proc-path.h"
-#include "homefs/home/temp-directories.h"
 #include "homefs/home/watches.h"
 #include "lib/file-system-types.h"
 
@@ -102,7 +99,6 @@ int do_open(struct request *request) {
         unpin_node(request->in.nodeid);
         return -ENXIO;
     }
-    if (directory && is_temp_directory(fd)) refresh_temp_entry(fd, NULL);
     int flags = directory ? O_RDONLY | O_DIRECTORY : home_open_flags(in->flags);
     if ((flags & O_TRUNC) != 0) log_overwrite(request->in.pid, fd, 0, END_OF_FILE);
     int file, attempts = 0;
@@ -220,8 +216,7 @@ static ssize_t append_once(struct request *request, int file, const void *data, 
 
 static void note_failed_writeback(uint64_t node, int file) {
     struct stat status;
-    if (fstat(file, &status) == 0)
-        mark_failed_writeback(node, exported_inode_number(status.st_dev, status.st_ino, S_IFREG));
+    if (fstat(file, &status) == 0) mark_failed_writeback(node, status.st_ino);
 }
 
 int do_write(struct request *request) {
@@ -232,11 +227,6 @@ int do_write(struct request *request) {
     int file = pin_handle(in->fh);
     if (file < 0) return file;
     bool mapped = (in->write_flags & FUSE_WRITE_CACHE) != 0, appends = !mapped && (in->flags & O_APPEND) != 0;
-    if (!(appends ? has_space(file, in->size) : has_space_for_write(file, in->offset, in->size))) {
-        if (mapped) note_failed_writeback(request->in.nodeid, file);
-        unpin_handle(in->fh);
-        return -ENOSPC;
-    }
     /* The kernel writes mapped pages back at any time, so the request itself names no process tree. */
     if (mapped) request->in.pid = mapping_tree_pid(in->fh);
     if (appends) log_overwrite(request->in.pid, file, END_OF_FILE, END_OF_FILE);
@@ -302,7 +292,7 @@ int do_fallocate(struct request *request) {
     if (file < 0) return file;
     uint64_t to = (in->mode & ~(uint32_t)FALLOC_FL_KEEP_SIZE) == 0 ? in->offset : END_OF_FILE;
     log_overwrite(request->in.pid, file, in->offset, to);
-    int result = allocate_range(file, (int)in->mode, in->offset, in->length) != 0 ? -errno : 0;
+    int result = fallocate(file, (int)in->mode, (off_t)in->offset, (off_t)in->length) != 0 ? -errno : 0;
     if (result == 0 && (in->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0)
         record_zeroed(request->in.nodeid, in->offset, in->offset + in->length);
     finish_file_change(request->in.pid, file);
@@ -322,18 +312,6 @@ int do_lseek(struct request *request) {
     return result;
 }
 
-/*
- * Returns how much one FUSE_COPY_FILE_RANGE may copy. Programs such as cp(1) request a huge size, of which a
- * restricted server needs space only for the rest of the source file.
- */
-static size_t bytes_to_copy(int source, const struct fuse_copy_file_range_in *in) {
-    struct stat file;
-    if (!is_server_restricted()) return MIN(in->len, 1U << 30);
-    const uint64_t size = MIN(in->len, MAX_GROWTH_STEP_BYTES);
-    if (fstat(source, &file) != 0) return size;
-    return in->off_in < (uint64_t)file.st_size ? MIN(size, (uint64_t)file.st_size - in->off_in) : 0;
-}
-
 int do_copy(struct request *request) {
     const struct fuse_copy_file_range_in *in = (const void *)request->argument;
     struct fuse_write_out *out = (void *)request->reply->body;
@@ -341,10 +319,9 @@ int do_copy(struct request *request) {
     int source = pin_handle(in->fh_in);
     if (source < 0) return source;
     int target = pin_handle(in->fh_out);
-    size_t size = bytes_to_copy(source, in);
+    size_t size = MIN(in->len, 1U << 30);
     if (target >= 0) log_overwrite(request->in.pid, target, in->off_out, in->off_out + size);
-    bool fits = target >= 0 && has_space(target, size);
-    ssize_t length = fits ? copy_file_range(source, &from, target, &to, size, 0) : -1;
+    ssize_t length = target >= 0 ? copy_file_range(source, &from, target, &to, size, 0) : -1;
     int result = target < 0 ? target : length < 0 ? -errno : (int)sizeof *out;
     if (target >= 0) {
         finish_file_change(request->in.pid, target);

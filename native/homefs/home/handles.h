@@ -64,7 +64,7 @@ size_t list_mapping_trees(uint32_t node, uint32_t *trees, size_t capacity);
 
 /*
  * Marks every O_RDWR handle of a file after a failed writeback of mapped pages. The remote kernel reports the
- * error once to each of those open files, and a migration must not lose that report. `inode` is the exported
+ * error once to each of those open files, and a migration must not lose that report. `inode` is the file's
  * inode number.
  */
 void mark_failed_writeback(uint64_t node, uint64_t inode);

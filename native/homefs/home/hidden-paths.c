@@ -32,13 +32,13 @@ struct hidden_table {
     size_t count;
     struct hidden_entry {
         uint64_t dev, ino;   /* of the parent directory */
-        uint64_t served_dev; /* see protect_entry() */
+        uint64_t served_dev; /* a lookup succeeds only for a file on this device */
         char name[NAME_MAX + 1];
     } entries[MAX_HIDDEN_ENTRIES];
 };
 
-static struct hidden_table *hidden;       /* shared memory; outlives a killed worker process */
-static const char *paths[2 * MAX_HIDDEN]; /* a restricted server also adds each resolved path */
+static struct hidden_table *hidden; /* shared memory; outlives a killed worker process */
+static const char *paths[MAX_HIDDEN];
 static size_t path_count;
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -62,7 +62,8 @@ static const struct hidden_entry *find_locked(uint64_t dev, uint64_t ino, const 
     return NULL;
 }
 
-bool protect_entry(const char *path, uint64_t served_dev) {
+/* Registers the last component of the absolute `path`. Fails without a parent directory or a free entry. */
+static bool protect_entry(const char *path, uint64_t served_dev) {
     const char *name = strrchr(path, '/') + 1;
     struct hidden_entry entry = {.served_dev = served_dev};
     struct stat directory;

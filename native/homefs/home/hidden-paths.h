@@ -26,13 +26,6 @@ bool resolve_hidden_path(const char *path, char resolved[PATH_MAX]);
 bool add_hidden_path(const char *path, uint64_t mask_dev);
 
 /*
- * Keeps the remote node from creating, removing or renaming the last component of the absolute `path`, which
- * is not resolved if it is a symbolic link. A lookup succeeds only for a file on the device `served_dev`.
- * Returns false, with errno set, if the parent directory is missing or the table is full.
- */
-bool protect_entry(const char *path, uint64_t served_dev);
-
-/*
  * Whether `name` in the directory (`dev`, `ino`) must be hidden. `found_dev` is the st_dev of the file found
  * under that name; the covering mount itself is not hidden.
  */

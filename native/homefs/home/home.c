@@ -9,10 +9,8 @@
 #include "homefs/home/barrier.h"
 #include "homefs/home/busy-programs.h"
 #include "homefs/home/cache-invalidation.h"
-#include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/event-queue.h"
-#include "homefs/home/exports.h"
 #include "homefs/home/fanotify-groups.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/hidden-paths.h"
@@ -29,14 +27,12 @@
 #include "homefs/home/savepoints.h"
 #include "homefs/home/server.h"
 #include "homefs/home/special-files.h"
-#include "homefs/home/temp-directories.h"
 #include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
 #include "homefs/mapping-helper.h"
 #include "homefs/protocol.h"
 #include "homefs/syscalls.h"
 #include "lib/agent-link.h"
-#include "lib/cgroup-files.h"
 #include "lib/daemon.h"
 #include "lib/errors.h"
 #include "lib/privileges.h"
@@ -61,13 +57,8 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     config = UNPACK_OR_EXIT(homefs_listen, frame);
     if (!read_user(config->user, &user)) report_fatal(failure());
     if (config->n_hidden_paths > MAX_HIDDEN) report_fatal("too many hidden paths");
+    if (config->exports_only) report_fatal("restricted file servers are not supported");
     is_configured = true;
-}
-
-/* The agent has run `krg-homefs export`, so the remote node's cached lookups may now lead to other files. */
-static void handle_export_frame(void) {
-    invalidate_all_in_background();
-    reply_to_agent(FRAME_EXPORT_PATHS, NULL);
 }
 
 static void roll_back_changes(const struct frame *frame) {
@@ -76,7 +67,7 @@ static void roll_back_changes(const struct frame *frame) {
     free_control(request);
     reply_to_agent(FRAME_ROLLBACK, &result);
     /* A sandbox that stays in use now has stale caches. */
-    if (!is_server_fenced()) (config->exports_only ? invalidate_all_in_background : invalidate_all)();
+    if (!is_server_fenced()) invalidate_all();
 }
 
 static void handle_tree_fence(const struct frame *frame) {
@@ -102,8 +93,6 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
         reply_with_payload(FRAME_LOCKS, locks,
                            length + describe_locks(locks + length, sizeof locks - length));
     }
-    if (frame->type == FRAME_EXPORT_PATHS) handle_export_frame();
-    if (frame->type == FRAME_COMMITTED) open_commit_gate();
     if (frame->type == FRAME_RECALL_REFUSED) handle_recall_refusal(frame);
     if (frame->type == FRAME_DEADLOCK_PROBE) handle_deadlock_probe(frame);
     /* A late event would make an earlier write a conflict, or let the rollback destroy a write. */
@@ -129,44 +118,32 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 /* Performs the setup that needs root, and then drops privileges. Runs once, before any worker starts. */
 static void init_home(void) {
     umask(0); /* each request carries the umask of the requesting process */
-    if (config->cgroup != NULL && join_cgroup(config->cgroup) != 0)
-        report_fatal("cannot join the memory cgroup for restricted file servers");
     if (!start_mapping_helper(true, user.uid)) report_fatal("cannot start krg-mappings");
     if (user.uid == 0) create_only_for_root();
-    bool has_capabilities = user.uid == 0 && !config->exports_only;
-    if (!start_busy_helper(&user, has_capabilities ? 1ULL << CAP_DAC_OVERRIDE : 0, config->exports_only))
+    bool has_capabilities = user.uid == 0;
+    if (!start_busy_helper(&user, has_capabilities ? 1ULL << CAP_DAC_OVERRIDE : 0))
         report_fatal("cannot start krg-busy");
     if (!open_listener(config->transport)) report_fatal(failure());
     if (config->locks != NULL && !open_lock_listener(config->locks))
         report_fatal("cannot listen on the lock handover socket");
-    if (!init_invalidation(config->exports_only))
-        report_fatal("cannot watch for file changes: fanotify is unavailable");
+    if (!init_invalidation()) report_fatal("cannot watch for file changes: fanotify is unavailable");
     if (!init_barriers(config->barrier)) report_fatal("cannot listen on the barrier socket");
-    /* A restricted server must hold no directory outside its view. */
-    if (config->undo_directory != NULL && !config->exports_only)
-        create_undo_store(config->undo_directory, &user);
-    int node_root = config->exports_only ? -1 : open("/", O_PATH | O_CLOEXEC);
-    int empty, home_root = mask_files(config->hidden_paths, config->n_hidden_paths, &user,
-                                      config->exports_only, &empty);
+    if (config->undo_directory != NULL) create_undo_store(config->undo_directory, &user);
+    int node_root = open("/", O_PATH | O_CLOEXEC);
+    int empty, home_root = mask_files(config->hidden_paths, config->n_hidden_paths, &user, &empty);
     if (home_root < 0) report_fatal(failure());
     int store_directory = openat(home_root, "var/tmp", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (config->exports_only) {
-        close(home_root);
-        if ((home_root = enter_view(&user, config)) < 0) report_fatal(failure());
-    } else if (!start_shield_helper(node_root)) {
-        report_fatal("cannot fork");
-    }
+    if (!start_shield_helper(node_root)) report_fatal("cannot fork");
     init_nodes(home_root, empty);
     init_handles();
     init_lock_owners();
     init_replies();
     init_special_files(user.uid);
-    init_commit_gate(config->awaits_commit);
     if (!switch_credentials(&user, has_capabilities ? FILE_CAPABILITIES : 0))
         report_fatal("cannot switch to the user's credentials");
     init_undo_log(store_directory);
-    close(store_directory); /* the directory is outside the view */
-    if (!allow_server_syscalls(is_server_restricted())) report_fatal(failure());
+    close(store_directory);
+    if (!allow_server_syscalls()) report_fatal(failure());
 }
 
 static void close_leaked_descriptors(void) {
@@ -183,8 +160,7 @@ static void close_leaked_descriptors(void) {
     kept[count++] = undo_directory();
     count = list_agent_link_descriptors(kept, count);
     kept[count++] = lock_listener_descriptor();
-    if (config->exports_only) kept[count++] = temp_broker_descriptor();
-    else count = list_shield_descriptors(kept, count);
+    count = list_shield_descriptors(kept, count);
     kept[count++] = mapping_helper_descriptor();
     kept[count++] = busy_helper_descriptor();
     close_all_except(STDERR_FILENO + 1, kept, count);
@@ -214,7 +190,6 @@ void run_home(void) {
     init_home();
     pid_t supervisor = getpid();
     bool is_restart = supervise_worker();
-    recover_fanotify_marks();
     recover_nodes();
     recover_name_log();
     recover_content_log();
@@ -223,7 +198,7 @@ void run_home(void) {
     send_checkpoint_requests();
     recover_replies();
     start_invalidation(is_restart);
-    if (!config->exports_only) init_mount_watch();
+    init_mount_watch();
     start_barriers();
     start_lock_retries();
     start_recalls();

@@ -6,7 +6,6 @@
  */
 #include "homefs/home/inodes.h"
 
-#include "homefs/home/exports.h"
 #include "homefs/home/savepoints.h"
 #include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
@@ -416,7 +415,6 @@ static uint32_t create_locked(int fd, const struct stat *file) {
 }
 
 uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *name) {
-    bool supersedes = supersedes_descriptor(fd);
     uint32_t unmount_count = nodes->unmount_count;
     pthread_mutex_lock(&state_lock);
     uint32_t id = find_locked(file->st_dev, file->st_ino);
@@ -425,7 +423,7 @@ uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *
     bool is_new = id == 0 || is_stale;
     if (is_new) id = create_locked(fd, file);
     if (id == 0 || (!is_new && nodes->entries[id].fd >= 0)) {
-        if (id != 0 && (supersedes || nodes->entries[id].unmount_count != unmount_count))
+        if (id != 0 && nodes->entries[id].unmount_count != unmount_count)
             dup3(fd, nodes->entries[id].fd, O_CLOEXEC);
         close(fd);
     } else if (!is_new) {

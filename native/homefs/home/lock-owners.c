@@ -22,7 +22,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { MAX_OWNERS = 4096, MAX_LIMITED_RANGES = 4096, CALL_TIMEOUT_MS = 1000 };
+enum { MAX_OWNERS = 4096, CALL_TIMEOUT_MS = 1000 };
 /*
  * Placeholder in fdinfo format, for the locks of an owner that still awaits their handover or their file's
  * claim, or whose krg-locks does not reply. agent/migration/source/file-locks.ts recognizes the kind
@@ -125,38 +125,6 @@ static const char *read_locks(const struct owner *owner) {
     return has_list ? list.text : PENDING_LOCK_TEXT;
 }
 
-/* Returns the number of lines in the fdinfo of `fd` that describe a lock, or -1. */
-static int count_locks(int fd) {
-    char line[256];
-    int count = 0;
-    snprintf(line, sizeof line, "self/fdinfo/%d", fd);
-    FILE *info = fopen(line, "re");
-    if (info == NULL) return -1;
-    while (read_line(line, sizeof line, info)) count += strncmp(line, "lock:", 5) == 0;
-    if (ferror(info)) count = -1;
-    fclose(info);
-    return count;
-}
-
-int set_limited_lock(struct owner *owner, struct flock range) {
-    struct flock ranges[MAX_OWNER_RANGES];
-    uint32_t total = 0;
-    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;) total += at->range_count;
-    /* An unlock must work at the limit, but adds a range if it splits one. */
-    bool is_unlock = range.l_type == F_UNLCK, can_split = range.l_start > 0 && range.l_len > 0;
-    if (is_unlock ? can_split && total >= 2 * MAX_LIMITED_RANGES : total >= MAX_LIMITED_RANGES)
-        return -ENOLCK;
-    int result = set_owner_lock(owner, range);
-    if (result != 0 && result != -ETIMEDOUT) return result;
-    int count = result != 0           ? -1
-                : owner->is_delegated ? list_owner_ranges(owner, ranges)
-                                      : count_locks(owner->fd);
-    bool is_exact = count >= 0 && (!owner->is_delegated || count < MAX_OWNER_RANGES);
-    /* A lock in the middle of a lock of the other type makes three ranges of one. */
-    owner->range_count = is_exact ? (uint32_t)count : owner->range_count + 2;
-    return result;
-}
-
 /* Parses a "lock:" line of fdinfo into `kind` (16 bytes) and the range that the process has requested. */
 static bool parse_lock(const char *line, char *kind, struct flock *range) {
     char type[16], end[24];
@@ -205,13 +173,12 @@ static size_t describe_owner(const struct owner *owner, unsigned char *into, siz
     path[size] = '\0';
     bool may_move = owner->has_used_ranges && has_pending_claim(owner->node);
     const char *locks = may_move ? PENDING_LOCK_TEXT : read_locks(owner);
-    uint64_t inode = exported_inode_number(file.st_dev, file.st_ino, file.st_mode & S_IFMT);
     for (const char *at = locks; (at = strstr(at, "\nlock:")) != NULL; at++) {
         if (!parse_lock(at, kind, &range)) continue;
         if (owner->kind == OWNER_COVER) range.l_len = 0; /* the agent cannot represent the true length */
         HeldLock *lock = CONTROL(held_lock, .owner_id = owner->number, .pid = owner->pid, .kind = kind,
                                  .write = range.l_type == F_WRLCK, .start = (uint64_t)range.l_start,
-                                 .length = (uint64_t)range.l_len, .inode = inode, .path = path);
+                                 .length = (uint64_t)range.l_len, .inode = file.st_ino, .path = path);
         /* The concatenation of encoded messages is one message with all the locks. */
         const HeldLocks *list = CONTROL(held_locks, .n_locks = 1, .locks = &lock);
         if (held_locks__get_packed_size(list) > capacity - length) return length;

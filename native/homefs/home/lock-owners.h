@@ -37,7 +37,6 @@ struct owner {
     bool
         is_shared; /* `fd` came with a migration, so other processes may have the open file description too */
     bool has_used_flock, has_used_ranges;
-    uint32_t range_count; /* at least the number of its locks; kept only by set_limited_lock() */
     /* When the wait for a process at home to release its lock began; 0: not waiting. */
     long long wait_started_us;
 };
@@ -71,12 +70,6 @@ int delegate_lock_call(const struct owner *owner, int command, struct flock *ran
 
 /* Locks or unlocks exactly this range for the owner, without blocking. Returns 0 or -errno. */
 int set_owner_lock(const struct owner *owner, struct flock range);
-
-/*
- * Like set_owner_lock(), but returns -ENOLCK if the owners together hold too many ranges. Each range takes
- * kernel memory, and slows down every reader of /proc/locks.
- */
-int set_limited_lock(struct owner *owner, struct flock range);
 
 enum { MAX_OWNER_RANGES = 256 };
 /*

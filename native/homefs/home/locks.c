@@ -8,7 +8,6 @@
 
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/deadlock-probes.h"
-#include "homefs/home/exports.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/incoming-locks.h"
 #include "homefs/home/inodes.h"
@@ -191,8 +190,7 @@ static int try_locked(const struct request *request, const struct fuse_lk_in *in
     owner->has_used_ranges |= !is_flock;
     if (!is_flock && !shift_if_covered(request->in.nodeid, &range)) return -ENOLCK;
     owner->is_migrating = false; /* the process has not migrated away after all */
-    if (!is_flock)
-        result = is_server_restricted() ? set_limited_lock(owner, range) : set_owner_lock(owner, range);
+    if (!is_flock) result = set_owner_lock(owner, range);
     else if (flock(owner->fd, flock_operation(in->lk.type)) != 0) result = -errno;
     if (result == -EAGAIN && !is_flock && is_held_by_frozen_copy(owner, range, in->lk.pid)) {
         owner->awaits_handover = true;
@@ -258,7 +256,7 @@ static void chase_deadlock_locked(struct lock_chain *chain, struct lock_waiter *
     struct wanted_lock wanted = {0};
     if (origin != NULL) wanted = wanted_lock_of(origin->request.in.nodeid, &origin->lock);
     enum chain_end end = follow_chain_locked(chain, origin != NULL ? &wanted : NULL, true);
-    if (end == CHAIN_LEAVES && !is_server_restricted()) queue_probe(chain);
+    if (end == CHAIN_LEAVES) queue_probe(chain);
     if (end == CHAIN_CLOSES && origin != NULL) origin->is_deadlocked = true;
 }
 

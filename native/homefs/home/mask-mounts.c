@@ -12,7 +12,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
-#include <libgen.h>
 #include <limits.h>
 #include <sched.h>
 #include <stdio.h>
@@ -20,11 +19,9 @@
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/mount.h>
-#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char PIN_PATH[] = "/sys";
 /* Served although it is under /dev: processes share memory and semaphores through these ordinary files. */
 static const char SHM_PATH[] = "/dev/shm";
 
@@ -47,35 +44,20 @@ static int make_mask_source(void) {
     return file >= 0 && restrict_mount(mount, MOUNT_ATTR_RDONLY, false) ? mount : -1;
 }
 
-/* Covers `mount_point`, the result of opening `path`, and stores the status of the mask in `mask_stat`. */
-static bool cover(int mask_source, int mount_point, const char *path, struct stat *mask_stat) {
+/*
+ * Covers `path`, and stores the status of the mask in `mask_stat`. A missing or inaccessible path needs no
+ * mask and counts as success.
+ */
+static bool mask_path(int mask_source, const char *path, struct stat *mask_stat) {
     struct stat file;
+    const int mount_point = open_mount_point(AT_FDCWD, path);
+    if (mount_point < 0 && (errno == ENOENT || errno == ENOTDIR || errno == EACCES)) return true;
     if (mount_point < 0 || fstat(mount_point, &file) != 0) return fail("cannot hide %s: %m", path);
     int mount = S_ISDIR(file.st_mode) ? make_empty_mount() : clone_mount(mask_source, "file", false);
     if (strcmp(path, "/dev") == 0) mkdirat(mount, "shm", 0755);
     return (mount >= 0 && fstat(mount, mask_stat) == 0 && restrict_mount(mount, MOUNT_ATTR_RDONLY, false) &&
             attach_mount(mount, mount_point)) ||
            fail("cannot hide %s: %m", path);
-}
-
-/* Opens and covers `path`. A missing or inaccessible path needs no mask and counts as success. */
-static bool mask_path(int mask_source, const char *path, struct stat *mask_stat) {
-    const int mount_point = open_mount_point(AT_FDCWD, path);
-    if (mount_point < 0 && (errno == ENOENT || errno == ENOTDIR || errno == EACCES)) return true;
-    return cover(mask_source, mount_point, path, mask_stat);
-}
-
-/*
- * Makes the kernel refuse to rename a directory on a hidden path. Checkpoints and later servers recognize a
- * hidden file by its path, which such a rename would change. The kernel renames no directory that is a mount
- * point anywhere in the caller's namespace. The directories are therefore stacked on PIN_PATH, where each is
- * the mount point of the next, and the caller covers the last one.
- */
-static bool pin_directory(const char *path) {
-    const int directory = open_mount_point(AT_FDCWD, path);
-    const int pin = directory < 0 ? -1 : clone_mount(directory, "", false);
-    return (pin >= 0 && close(directory) == 0 && attach_mount(pin, open_mount_point(AT_FDCWD, PIN_PATH))) ||
-           fail("cannot protect the hidden files in %s: %m", path);
 }
 
 /*
@@ -88,91 +70,6 @@ static bool hide_path(int mask_source, const char *path) {
     char found[PATH_MAX];
     if (resolve_hidden_path(path, found) && !mask_path(mask_source, found, &mask_stat)) return false;
     add_hidden_path(path, mask_stat.st_dev);
-    return true;
-}
-
-static bool has_foreign_parent(const char *path, uid_t uid) {
-    struct stat parent;
-    return stat(dirname(strdupa(path)), &parent) == 0 && parent.st_uid != uid;
-}
-
-/* The state of a lookup that proceeds one component at a time. */
-struct path_walk {
-    char resolved[PATH_MAX];  /* has no symbolic links; empty for the root directory */
-    char remaining[PATH_MAX]; /* relative to `resolved` */
-};
-
-/* Moves the next component from `remaining` to `resolved`. Returns false if the path becomes too long. */
-static bool advance(struct path_walk *walk) {
-    const char *name = walk->remaining + strspn(walk->remaining, "/");
-    const size_t length = strcspn(name, "/"), used = strlen(walk->resolved);
-    if (used + length + 2 > PATH_MAX) return false;
-    if (length == 2 && memcmp(name, "..", 2) == 0) {
-        if (used > 0) *strrchr(walk->resolved, '/') = '\0';
-    } else if (length > 1 || (length == 1 && *name != '.')) {
-        snprintf(walk->resolved + used, PATH_MAX - used, "/%.*s", (int)length, name);
-    }
-    const char *rest = name + length + strspn(name + length, "/");
-    memmove(walk->remaining, rest, strlen(rest) + 1);
-    return true;
-}
-
-/* Replaces the symbolic link at the end of `resolved` by the link's target. */
-static bool follow_link(struct path_walk *walk) {
-    char target[PATH_MAX];
-    const ssize_t length = readlink(walk->resolved, target, sizeof target);
-    if (length <= 0 || (size_t)length + strlen(walk->remaining) + 2 > PATH_MAX) return false;
-    target[length] = '/';
-    strcpy(target + length + 1, walk->remaining);
-    strcpy(walk->remaining, target);
-    *(target[0] == '/' ? walk->resolved : strrchr(walk->resolved, '/')) = '\0';
-    return true;
-}
-
-/* Hides the entry at which a walk has ended. `path` has no symbolic links, and need not exist. */
-static bool hide_last_entry(int mask_source, const char *path, uid_t uid) {
-    struct stat mask_stat = {0};
-    const int mount_point = open_mount_point(AT_FDCWD, path);
-    if (mount_point < 0 && errno == EACCES) {
-        if (!has_foreign_parent(path, uid))
-            return fail("cannot hide %s: the owner may not search %s. Run chmod u+x on that directory", path,
-                        dirname(strdupa(path)));
-    } else if ((mount_point >= 0 || errno != ENOENT) && !cover(mask_source, mount_point, path, &mask_stat)) {
-        return false;
-    }
-    const char *copy = strdup(path); /* never freed; see add_hidden_path() */
-    return (copy != NULL && add_hidden_path(copy, mask_stat.st_dev)) || fail("cannot hide %s: %m", path);
-}
-
-/*
- * Hides a path from an untrusted node. The node may control the directories and links on the path, and must
- * not be able to make a later server miss the secret:
- * - No directory that the lookup crosses can be renamed, and no symbolic link can be removed or replaced.
- * - If an ancestor is missing, that ancestor is hidden instead. The node could otherwise create the ancestor,
- *   and rename it once the user has stored a secret there.
- * - If one of the user's directories is not searchable, the server does not start. The node could restore
- *   the mode.
- */
-static bool hide_restricted_path(int mask_source, const char *path, uid_t uid) {
-    struct path_walk walk = {0};
-    struct stat entry;
-    bool fits = snprintf(walk.remaining, PATH_MAX, "%s", path) < PATH_MAX;
-    for (int links = 0; fits && walk.remaining[0] != '\0' && (fits = advance(&walk));) {
-        if (walk.resolved[0] == '\0') continue;
-        if (lstat(walk.resolved, &entry) != 0) break;
-        if (S_ISLNK(entry.st_mode)) {
-            if (++links > MAXSYMLINKS) return fail("cannot hide %s: too many levels of symbolic links", path);
-            if (!protect_entry(walk.resolved, entry.st_dev)) return fail("cannot hide %s: %m", path);
-            fits = follow_link(&walk);
-        } else if (!S_ISDIR(entry.st_mode) || walk.remaining[0] == '\0') {
-            break;
-        } else if (!pin_directory(walk.resolved)) {
-            return false;
-        }
-    }
-    if (!fits) return fail("cannot hide %s: the path is too long", path);
-    if (!hide_last_entry(mask_source, walk.resolved[0] == '\0' ? "/" : walk.resolved, uid)) return false;
-    add_hidden_path(path, 0); /* notices if the user redirects a link later */
     return true;
 }
 
@@ -216,12 +113,12 @@ static bool unmask_shm(int shm_mount) {
 
 /* Covers /run with a tmpfs that holds only the paths of run-paths.h. Returns the tmpfs's st_dev in `device`.
  */
-static bool mask_run(bool is_restricted, dev_t *device) {
+static bool mask_run(dev_t *device) {
     struct stat file;
     int root = open_mount_point(AT_FDCWD, "/"), mask = make_empty_mount(), mounts[MAX_RUN_PATHS];
-    struct run_paths served = list_run_paths(root, is_restricted);
+    struct run_paths served = list_run_paths(root);
     /* udisks creates this directory only for the first removable disk, which would be too late. */
-    if (!is_restricted) mkdirat(root, "run/media", 0755);
+    mkdirat(root, "run/media", 0755);
     for (size_t i = 0; i < served.count; i++) {
         int source = open_mount_point(root, served.paths[i]);
         mounts[i] = source < 0 ? -1 : clone_mount(source, "", true);
@@ -239,10 +136,10 @@ static bool mask_run(bool is_restricted, dev_t *device) {
     return ok;
 }
 
-static bool mask_node_local_paths(int mask_source, bool is_restricted) {
+static bool mask_node_local_paths(int mask_source) {
     struct stat proc = {0}, sys = {0}, dev = {0};
     bool ok = fstat(mask_source, &proc) == 0 && mask_path(mask_source, "/sys", &sys) &&
-              mask_path(mask_source, "/dev", &dev) && mask_run(is_restricted, &node_local_devices[0]);
+              mask_path(mask_source, "/dev", &dev) && mask_run(&node_local_devices[0]);
     node_local_devices[1] = proc.st_dev;
     node_local_devices[2] = sys.st_dev;
     node_local_devices[3] = dev.st_dev;
@@ -259,8 +156,7 @@ bool is_node_local_mask(uint64_t dev) {
  * Hides the paths using the user's file system credentials, because a network file system may deny root
  * access to the user's home directory.
  */
-static bool hide_all(int mask_source, char *const *paths, size_t count, const struct user *user,
-                     bool is_restricted) {
+static bool hide_all(int mask_source, char *const *paths, size_t count, const struct user *user) {
     bool ok =
         setgroups(user->group_count, user->groups) == 0 || fail("cannot switch to the user's groups: %m");
     setfsgid(user->gid);
@@ -268,7 +164,6 @@ static bool hide_all(int mask_source, char *const *paths, size_t count, const st
     init_hidden_paths();
     for (size_t i = 0; ok && i < count; i++) {
         if (paths[i][0] != '/') ok = fail("cannot hide %s: not an absolute path", paths[i]);
-        else if (is_restricted) ok = hide_restricted_path(mask_source, paths[i], user->uid);
         else ok = hide_path(mask_source, paths[i]);
     }
     setfsuid(0);
@@ -276,24 +171,17 @@ static bool hide_all(int mask_source, char *const *paths, size_t count, const st
     return ok;
 }
 
-int mask_files(char *const *paths, size_t count, const struct user *user, bool is_restricted, int *empty) {
-    struct stat mask_stat;
-    /*
-     * The node's later mounts propagate here; the kernel puts them beneath a mask at the same place. They
-     * must not appear inside the exports of a restricted server.
-     */
-    unsigned long propagation = is_restricted ? MS_PRIVATE : MS_SLAVE;
-    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | propagation, NULL) != 0 ||
+int mask_files(char *const *paths, size_t count, const struct user *user, int *empty) {
+    /* The node's later mounts propagate here; the kernel puts them beneath a mask at the same place. */
+    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0 ||
         chdir("/proc") != 0)
         return fail("cannot create a mount namespace: %m") - 1;
     int shm_mount = clone_mount(AT_FDCWD, SHM_PATH, false); /* -1 if there is no /dev/shm */
     int mask_source = make_mask_source(), mount_point = open_mount_point(AT_FDCWD, "/proc"),
         source_copy = dup(mask_source);
     bool ok = (mask_source >= 0 && attach_mount(mask_source, mount_point)) || fail("cannot hide /proc: %m");
-    ok = ok && mask_node_local_paths(source_copy, is_restricted) &&
-         (shm_mount < 0 || unmask_shm(shm_mount)) &&
-         hide_all(source_copy, paths, count, user, is_restricted) &&
-         (!is_restricted || mask_path(source_copy, PIN_PATH, &mask_stat)) && mask_proc_mounts(source_copy);
+    ok = ok && mask_node_local_paths(source_copy) && (shm_mount < 0 || unmask_shm(shm_mount)) &&
+         hide_all(source_copy, paths, count, user) && mask_proc_mounts(source_copy);
     close(source_copy);
     *empty = make_empty_mount();
     ok = ok && ((*empty >= 0 && restrict_mount(*empty, MOUNT_ATTR_RDONLY, false)) ||

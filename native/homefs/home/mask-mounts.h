@@ -13,10 +13,9 @@
  * Enters a new mount namespace in which /proc, /sys, /dev (except /dev/shm), /run (except run-paths.h) and
  * `paths` are masked. `paths` are resolved with the user's credentials. The working directory becomes the
  * real /proc. Returns an O_PATH descriptor of the namespace's /, or -1 with the reason in failure(). `*empty`
- * receives a descriptor of an empty, read-only directory. For a restricted server, the ancestors of `paths`
- * can no longer be renamed.
+ * receives a descriptor of an empty, read-only directory.
  */
-int mask_files(char *const *paths, size_t count, const struct user *user, bool is_restricted, int *empty);
+int mask_files(char *const *paths, size_t count, const struct user *user, int *empty);
 
 /* Whether `dev` is the st_dev of the mask of /proc, /sys, /dev or /run. */
 bool is_node_local_mask(uint64_t dev);

@@ -3,7 +3,6 @@
 
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/entries.h"
-#include "homefs/home/exports.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/mask-mounts.h"
@@ -106,7 +105,7 @@ static const char *mount_point_of(const struct mount_line *line) {
     return strrchr(line->place, ' ') + 1;
 }
 
-static struct mount_table initial; /* empty in a restricted server, which follows no mounts */
+static struct mount_table initial;
 
 /*
  * Whether the mount point `fd` is newer than this worker. The remote kernel may then have cached the
@@ -128,10 +127,8 @@ int finish_lookup(struct request *request, int fd) {
     uint32_t directory = (uint32_t)request->in.nodeid;
     uint64_t dev = device_of(out->entry.nodeid), parent_dev = device_of(directory);
     struct stat root;
-    /* The exports of a restricted server are mounts, but a program must be able to remove them. */
     if (!S_ISDIR(out->entry.attr.mode) || (dev == parent_dev && !is_mount_point(fd, request->name)) ||
-        is_skeleton_device(dev) || is_skeleton_device(parent_dev) || is_node_local_mask(dev) ||
-        fstat(home_root_descriptor(), &root) != 0)
+        is_node_local_mask(dev) || fstat(home_root_descriptor(), &root) != 0)
         return (int)sizeof out->entry;
     /* The node's own descriptor may belong to another mount of the same directory. */
     int child = openat(fd, request->name, PATH_FLAGS);

@@ -11,12 +11,9 @@
 
 #include "homefs/home/content-log.h"
 #include "homefs/home/dry-run.h"
-#include "homefs/home/exports.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
-#include "homefs/home/symlink-guard.h"
-#include "homefs/home/temp-directories.h"
 #include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
 #include "lib/file-btime.h"
@@ -231,7 +228,7 @@ static bool log_removal_locked(uint32_t tree_pid, uint32_t parent, const char *n
     struct change canceled;
     uint64_t size = (uint64_t)file->st_size;
     if (!is_undo_logged(tree_pid) || cancel_creation(tree_pid, file, parent, name, &canceled)) return false;
-    if (file->st_ino == 0 || size > MAX_PINNED_BYTES || (S_ISLNK(file->st_mode) && is_server_restricted())) {
+    if (file->st_ino == 0 || size > MAX_PINNED_BYTES) {
         mark_unrecoverable(tree_pid, latest_savepoint());
         return false;
     }
@@ -327,7 +324,7 @@ static bool roll_back_creation(const struct change *change, int directory) {
     if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return errno == ENOENT;
     identify_copy(&file, change->ino);
     return file.st_ino == change->ino &&
-           remove_at(directory, name, S_ISDIR(file.st_mode) ? AT_REMOVEDIR : 0) == 0;
+           unlinkat(directory, name, S_ISDIR(file.st_mode) ? AT_REMOVEDIR : 0) == 0;
 }
 
 /* Returns 0 at the end of the file, like copy_file_range(2), which fails between most file systems. */
@@ -342,12 +339,12 @@ static ssize_t copy_some(int from, int to, size_t max_bytes) {
 /* Copies at most `size` bytes, because a process may be extending the removed file. */
 static bool copy_back(int removed, int directory, const char *name, size_t size) {
     int from = reopen(removed, O_RDONLY);
-    int to = create_file_at(directory, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int to = openat(directory, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     ssize_t count = from >= 0 && to >= 0 ? 1 : -1;
     for (; count > 0; size -= (size_t)count) count = copy_some(from, to, size);
     if (from >= 0) close(from);
     if (to >= 0) close(to);
-    if (to >= 0 && count != 0) remove_at(directory, name, 0);
+    if (to >= 0 && count != 0) unlinkat(directory, name, 0);
     return count == 0;
 }
 
@@ -357,11 +354,10 @@ static bool copy_back(int removed, int directory, const char *name, size_t size)
 static bool copy_acl(int original, int copy, const char *name) {
     char acl[XATTR_SIZE_MAX];
     ssize_t size = getxattr(proc_path(original), name, acl, sizeof acl);
-    if (size >= 0)
-        return may_change_attribute(copy, name) && setxattr(proc_path(copy), name, acl, (size_t)size, 0) == 0;
+    if (size >= 0) return setxattr(proc_path(copy), name, acl, (size_t)size, 0) == 0;
     if (errno != ENODATA && errno != EOPNOTSUPP) return false;
     if (getxattr(proc_path(copy), name, NULL, 0) < 0) return errno == ENODATA || errno == EOPNOTSUPP;
-    return may_change_attribute(copy, name) && removexattr(proc_path(copy), name) == 0;
+    return removexattr(proc_path(copy), name) == 0;
 }
 
 /*
@@ -379,34 +375,30 @@ static mode_t copy_access(int original, int copy, mode_t mode, bool has_same_gro
 }
 
 /*
- * Gives `copy` the owner, mode, ACLs and timestamps of the file `removed`, whose status is `file`. A remote
- * node that is not fenced can replace the copy before the server opens it. `copy` therefore gets only the
- * changes that a request could make too (exports.h).
+ * Gives `copy` the owner, mode, ACLs and timestamps of the file `removed`, whose status is `file`.
  */
 static bool copy_attributes(int removed, int copy, const struct stat *file) {
     struct stat found;
-    const bool is_directory = S_ISDIR(file->st_mode);
-    if (fstat(copy, &found) != 0 || (found.st_mode & S_IFMT) != (file->st_mode & S_IFMT) ||
-        !may_change_mode(copy) || (is_directory && !may_change_group(copy, file->st_gid)))
-        return false;
+    if (fstat(copy, &found) != 0 || (found.st_mode & S_IFMT) != (file->st_mode & S_IFMT)) return false;
     bool owned = fchownat(copy, "", file->st_uid, file->st_gid, AT_EMPTY_PATH) == 0;
     /* The user may be a member of the group of another user's file. */
     bool has_group = owned || fchownat(copy, "", (uid_t)-1, file->st_gid, AT_EMPTY_PATH) == 0;
     utimensat(copy, "", (struct timespec[]){file->st_atim, file->st_mtim}, AT_EMPTY_PATH);
     if (S_ISLNK(file->st_mode)) return true;
     mode_t mode = copy_access(removed, copy, file->st_mode & (S_IFMT | (owned ? 07777 : 0777)), has_group);
-    return chmod(proc_path(copy), permitted_mode(mode & 07777, is_directory)) == 0;
+    return chmod(proc_path(copy), mode & 07777) == 0;
 }
 
 /* Recreates a removed file under a new name, with its contents, owner, mode, ACLs and timestamps. */
 static bool make_copy(int removed, int directory, const char *name, const struct stat *file) {
     char target[PATH_MAX] = "";
     bool done = false;
-    if (S_ISDIR(file->st_mode) || S_ISFIFO(file->st_mode) || S_ISSOCK(file->st_mode))
-        done = create_node_at(directory, name, (file->st_mode & S_IFMT) | 0700, 0) == 0;
+    if (S_ISDIR(file->st_mode)) done = mkdirat(directory, name, 0700) == 0;
+    if (S_ISFIFO(file->st_mode) || S_ISSOCK(file->st_mode))
+        done = mknodat(directory, name, (file->st_mode & S_IFMT) | 0700, 0) == 0;
     if (S_ISLNK(file->st_mode))
-        done = readlinkat(removed, "", target, sizeof target - 1) > 0 &&
-               create_symlink_at(target, directory, name) == 0;
+        done =
+            readlinkat(removed, "", target, sizeof target - 1) > 0 && symlinkat(target, directory, name) == 0;
     if (S_ISREG(file->st_mode)) done = copy_back(removed, directory, name, (size_t)file->st_size);
     int copy = done ? openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1;
     if (copy < 0) return false;
@@ -423,7 +415,6 @@ static bool make_copy(int removed, int directory, const char *name, const struct
 static bool recreate_file(int removed, int directory, const char *name, const struct stat *file) {
     struct stat stage_stat;
     char path[64];
-    if (is_temp_directory(directory)) return make_copy(removed, directory, name, file); /* never for root */
     snprintf(path, sizeof path, "%s/.krg-undo-XXXXXX", proc_path(directory));
     int stage = mkdtemp(path) != NULL ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
     if (stage < 0) return false;
@@ -474,7 +465,8 @@ static bool roll_back_removal(const struct change *change, int directory) {
     const char *name = change->location.name;
     int removed = descriptor_of(change->pinned);
     if (fstat(removed, &file) != 0) return false;
-    if (has_other_link(change)) return link_at(change->pinned, removed, directory, name) == 0;
+    if (has_other_link(change))
+        return linkat(AT_FDCWD, proc_path(removed), directory, name, AT_SYMLINK_FOLLOW) == 0;
     if (!recreate_file(removed, directory, name, &file)) return false;
     retarget_changes(change, &file, directory);
     return true;
@@ -486,7 +478,7 @@ static bool roll_back_rename(const struct change *change, int directory) {
     if (fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) != 0) return false;
     identify_copy(&file, change->ino);
     if (file.st_ino != change->ino ||
-        rename_at(to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) != 0)
+        renameat2(to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) != 0)
         return false;
     rename_node(find_node(&file), change->location.directory, change->location.name);
     return true;
@@ -608,8 +600,7 @@ static bool check_name(struct rollback *rollback, uint64_t distance, const struc
                        uint64_t wanted) {
     struct stat status;
     int directory = descriptor_of(location->directory);
-    bool is_writable = is_temp_directory(directory) ||
-                       faccessat(directory, "", W_OK | X_OK, AT_EACCESS | AT_EMPTY_PATH) == 0;
+    bool is_writable = faccessat(directory, "", W_OK | X_OK, AT_EACCESS | AT_EMPTY_PATH) == 0;
     if (!is_writable || fstat(directory, &status) != 0)
         return stop_rollback(rollback, ROLLBACK_OUTCOME__NOT_WRITABLE, location->directory, "");
     bool is_removed_by_others = status.st_nlink == 0 && !is_pinned(location->directory);

@@ -6,17 +6,13 @@
 #include "homefs/home/name-requests.h"
 
 #include "homefs/home/entries.h"
-#include "homefs/home/exports.h"
 #include "homefs/home/file-requests.h"
-#include "homefs/home/free-space.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/mount-points.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/special-files.h"
-#include "homefs/home/symlink-guard.h"
-#include "homefs/home/temp-directories.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -98,8 +94,7 @@ static int reply_with_new_entry(struct request *request, int directory, uint32_t
 static int create_name(struct request *request, name_creator *create, uint32_t type) {
     int directory = pin_node(request->in.nodeid);
     if (directory < 0) return directory;
-    int result =
-        has_space(directory, 0) ? idempotent_result(request, create(request, directory), EEXIST) : -ENOSPC;
+    int result = idempotent_result(request, create(request, directory), EEXIST);
     if (result == 0) log_creation(request->in.pid, (uint32_t)request->in.nodeid, directory, request->name);
     if (result == 0) result = reply_with_new_entry(request, directory, type);
     unpin_node(request->in.nodeid);
@@ -107,7 +102,7 @@ static int create_name(struct request *request, name_creator *create, uint32_t t
 }
 
 static int make_symlink(const struct request *request, int directory) {
-    return create_symlink_at(request->second_name, directory, request->name);
+    return symlinkat(request->second_name, directory, request->name);
 }
 
 int do_symlink(struct request *request) {
@@ -116,8 +111,7 @@ int do_symlink(struct request *request) {
 
 static int make_directory(const struct request *request, int directory) {
     const struct fuse_mkdir_in *in = (const void *)request->argument;
-    return create_node_at(directory, request->name,
-                          S_IFDIR | apply_umask(directory, in->mode & 07777, in->umask), 0);
+    return mkdirat(directory, request->name, apply_umask(directory, in->mode & 07777, in->umask));
 }
 
 int do_mkdir(struct request *request) {
@@ -126,8 +120,7 @@ int do_mkdir(struct request *request) {
 
 static int make_special(const struct request *request, int directory) {
     const struct fuse_mknod_in *in = (const void *)request->argument;
-    mode_t mode = permitted_mode(apply_umask(directory, in->mode, in->umask), false);
-    return create_node_at(directory, request->name, mode, in->rdev);
+    return mknodat(directory, request->name, apply_umask(directory, in->mode, in->umask), in->rdev);
 }
 
 int do_mknod(struct request *request) {
@@ -142,7 +135,7 @@ static int make_link(const struct request *request, int directory) {
         errno = -file;
         return -1;
     }
-    int result = link_at((uint32_t)in->oldnodeid, file, directory, request->name);
+    int result = linkat(AT_FDCWD, proc_path(file), directory, request->name, AT_SYMLINK_FOLLOW);
     int error = errno;
     unpin_node(in->oldnodeid);
     errno = error;
@@ -175,7 +168,7 @@ int do_unlink(struct request *request) {
     if (directory < 0) return directory;
     uint32_t pinned = pin_by_name(directory, request->name);
     int flags = request->in.opcode == FUSE_RMDIR ? AT_REMOVEDIR : 0;
-    int result = idempotent_result(request, remove_at(directory, request->name, flags), ENOENT);
+    int result = idempotent_result(request, unlinkat(directory, request->name, flags), ENOENT);
     if (result == 0) log_removal(request->in.pid, (uint32_t)request->in.nodeid, request->name, pinned);
     unpin_after_unlink(pinned, result == 0);
     unpin_node(request->in.nodeid);
@@ -197,7 +190,7 @@ static int exchange_once(const struct request *request, int from, int to) {
         request->in_flight->prior_state != number)
         return 0;
     request->in_flight->prior_state = number;
-    return rename_at(from, request->name, to, request->second_name, RENAME_EXCHANGE);
+    return renameat2(from, request->name, to, request->second_name, RENAME_EXCHANGE);
 }
 
 static void update_node_name(int directory, uint32_t id, const char *name) {
@@ -207,11 +200,10 @@ static void update_node_name(int directory, uint32_t id, const char *name) {
 }
 
 static int rename_between(struct request *request, int from, int to, uint32_t new_parent, uint32_t flags) {
-    if ((flags & RENAME_WHITEOUT) != 0 && !has_space(from, 0)) return -ENOSPC; /* a whiteout is a new inode */
     bool exchanged = (flags & RENAME_EXCHANGE) != 0;
     uint32_t replaced = exchanged ? 0 : pin_by_name(to, request->second_name);
     int result = exchanged ? exchange_once(request, from, to)
-                           : rename_at(from, request->name, to, request->second_name, flags);
+                           : renameat2(from, request->name, to, request->second_name, flags);
     result = idempotent_result(request, result, ENOENT);
     uint32_t parent = (uint32_t)request->in.nodeid, pid = request->in.pid;
     if (result == 0 && exchanged) mark_unloggable(pid);
@@ -247,16 +239,11 @@ int do_create(struct request *request) {
     bool temporary = request->in.opcode == FUSE_TMPFILE;
     int directory = pin_node(request->in.nodeid);
     if (directory < 0) return directory;
-    if (!has_space(directory, 0)) {
-        unpin_node(request->in.nodeid);
-        return -ENOSPC;
-    }
     int flags = home_open_flags(in->flags) | (temporary ? O_TMPFILE : O_CREAT | O_NOFOLLOW | O_NONBLOCK);
     if (!temporary && !request->is_in_doubt) flags |= (int)in->flags & O_EXCL;
     bool is_new = !temporary && inode_at(directory, request->name) == 0;
-    mode_t mode = permitted_mode(apply_umask(directory, in->mode & 07777, in->umask), false);
-    int file = temporary ? openat(directory, ".", flags, mode)
-                         : create_file_at(directory, request->name, flags, mode);
+    mode_t mode = apply_umask(directory, in->mode & 07777, in->umask);
+    int file = openat(directory, temporary ? "." : request->name, flags, mode);
     int result = file < 0 ? -errno : 0;
     if (file >= 0 && is_new)
         log_creation(request->in.pid, (uint32_t)request->in.nodeid, directory, request->name);

@@ -7,8 +7,6 @@
 
 #include "homefs/home/attribute-requests.h"
 #include "homefs/home/cache-invalidation.h"
-#include "homefs/home/commit-gate.h"
-#include "homefs/home/depth-guard.h"
 #include "homefs/home/directory-requests.h"
 #include "homefs/home/entries.h"
 #include "homefs/home/file-requests.h"
@@ -172,8 +170,8 @@ static bool would_create_as_root(const struct fuse_in_header *in) {
 }
 
 /*
- * Runs a request that creates, removes or renames a name, unless the path is never served (hidden-paths.h)
- * or too deep (depth-guard.h). The directories stay pinned from the check until the change. Otherwise a
+ * Runs a request that creates, removes or renames a name, unless the path is never served (hidden-paths.h).
+ * The directories stay pinned from the check until the change. Otherwise a
  * concurrent FUSE_FORGET and FUSE_LOOKUP could give a checked node ID to another directory.
  */
 static int run_name_change(struct request *request, const struct operation *operation) {
@@ -185,12 +183,11 @@ static int run_name_change(struct request *request, const struct operation *oper
     const int target = pin_node(to);
     int result = target;
     if (target >= 0) {
-        bool is_too_deep = !is_within_depth_limit(source) || (is_rename && !is_within_depth_limit(target));
         if (is_rename) resolve_all_hidden_paths();
         bool changes_hidden =
             is_hidden_name(from, request->name) || (is_rename && is_hidden_name(to, request->second_name));
         count_name_change(1);
-        result = changes_hidden ? -EACCES : is_too_deep ? -ENAMETOOLONG : operation->run(request);
+        result = changes_hidden ? -EACCES : operation->run(request);
         count_name_change(-1);
         unpin_node(to);
     }
@@ -237,20 +234,6 @@ void stop_requests(void) {
     pthread_rwlock_wrlock(&request_lock);
 }
 
-/* Takes `request_lock` in any case. Returns 0, or -EROFS for a change that needs the commit (commit-gate.h).
- */
-static int lock_for_request(const struct request *request, bool is_valid) {
-    bool is_allowed = !is_valid || !is_change_before_commit(request);
-    if (!is_allowed) {
-        pthread_rwlock_wrlock(&request_lock);
-        if (is_change_for_restore(request)) return 0;
-        pthread_rwlock_unlock(&request_lock);
-        is_allowed = await_commit();
-    }
-    pthread_rwlock_rdlock(&request_lock);
-    return is_allowed ? 0 : -EROFS;
-}
-
 void dispatch_request(struct request *request) {
     uint32_t opcode = request->in.opcode;
     if (opcode == OPCODE_APPLIED) return record_applied(request->in.nodeid);
@@ -261,7 +244,7 @@ void dispatch_request(struct request *request) {
     /* An orphan is neither killed nor recalled with its tree, but is rolled back with its tree. */
     uint32_t orphan_of = (request->in.pid & ORPHAN_BIT) != 0 ? request->in.pid & ~ORPHAN_BIT : NO_TREE;
     if ((request->in.pid & ORPHAN_BIT) != 0) request->in.pid = NO_TREE;
-    result = lock_for_request(request, result == 0) ?: result;
+    pthread_rwlock_rdlock(&request_lock);
     if (result == 0 && (is_server_fenced() || find_fenced_tree(request->in.pid) != NULL)) result = -EIO;
     if (result == 0 && (call_flags(opcode, request->argument) & CONNECTS_PROCESSES) != 0)
         result = admit_special_file_use(request);

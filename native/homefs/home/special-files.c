@@ -1,7 +1,6 @@
 /* Recalls the process trees that use named pipes, Unix sockets or directory locks. See special-files.h. */
 #include "homefs/home/special-files.h"
 
-#include "homefs/home/exports.h"
 #include "homefs/home/inodes.h"
 #include "lib/agent-link.h"
 #include "lib/clock.h"
@@ -47,7 +46,7 @@ static bool is_private(uint64_t node) {
 
 void note_created_file(uint32_t directory, const struct fuse_entry_out *entry) {
     uint32_t mode = entry->attr.mode;
-    bool is_private_pipe = S_ISFIFO(mode) && (is_server_restricted() || is_private(directory));
+    bool is_private_pipe = S_ISFIFO(mode) && is_private(directory);
     if (S_ISSOCK(mode) || is_private_pipe || (S_ISDIR(mode) && (mode & 077) == 0))
         private_files[entry->nodeid] = (uint32_t)entry->generation + 1;
 }
@@ -94,7 +93,7 @@ void handle_recall_refusal(const struct frame *frame) {
 }
 
 bool is_opted_in_socket(uid_t owner, mode_t mode) {
-    return owner == user_id && (mode & S_ISUID) != 0 && !is_server_restricted();
+    return owner == user_id && (mode & S_ISUID) != 0;
 }
 
 /*
@@ -120,8 +119,7 @@ int admit_special_file_use(const struct request *request) {
     uint64_t node = request->in.nodeid;
     uint32_t type = type_of_node(node);
     if (type == S_IFDIR && request->in.opcode == FUSE_GETATTR) /* a lock; bind(2) sends FUSE_MKNOD */
-        return !is_server_restricted() && recall_tree(request->in.pid) ? -RECALL_PENDING : -WRONG_NODE;
-    if (is_server_restricted()) return type == S_IFIFO && !is_private(node) ? -WRONG_NODE : 0;
+        return recall_tree(request->in.pid) ? -RECALL_PENDING : -WRONG_NODE;
     /* An outside client of a private socket gets an error, but the peer of a named pipe would hang. */
     if (type == 0 || (type != S_IFIFO && is_private(node))) return 0;
     if (type == S_IFSOCK && is_withheld_socket((uint32_t)node)) return -EACCES;

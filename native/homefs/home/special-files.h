@@ -22,7 +22,7 @@ int admit_special_file_use(const struct request *request);
 
 /*
  * Whether the user has opted in to the use of a socket that may hold credentials, by setting the socket's
- * set-user-ID bit. The kernel gives that bit no meaning for sockets. Always false in a restricted server.
+ * set-user-ID bit. The kernel gives that bit no meaning for sockets.
  */
 bool is_opted_in_socket(uid_t owner, mode_t mode);
 

@@ -29,13 +29,13 @@ static bool load_log(const UndoRequest *request) {
     if (!read_user(request->user, &user)) die(EXIT_USAGE, "%s", failure());
     if (!reopen_undo_store(request->directory, &user)) return false;
     raise_descriptor_limit();
-    int empty, home_root = mask_files(request->hidden_paths, request->n_hidden_paths, &user, false, &empty);
+    int empty, home_root = mask_files(request->hidden_paths, request->n_hidden_paths, &user, &empty);
     if (home_root < 0) die(EXIT_REFUSED, "%s", failure());
     init_nodes(home_root, empty);
     if (!switch_credentials(&user, user.uid == 0 ? FILE_CAPABILITIES : 0))
         die(EXIT_REFUSED, "cannot switch to the user's credentials");
     bool is_usable = init_undo_log(-1);
-    if (!allow_server_syscalls(false)) die(EXIT_REFUSED, "%s", failure());
+    if (!allow_server_syscalls()) die(EXIT_REFUSED, "%s", failure());
     if (!is_usable || !is_store_complete(request->rollback->tree->savepoint) || !load_saved_nodes())
         return false;
     recover_nodes();

@@ -54,9 +54,9 @@ static struct watch_state *state; /* shared memory; outlives a killed worker pro
 static uint32_t buckets[BUCKETS];
 static pthread_mutex_t watch_lock = PTHREAD_MUTEX_INITIALIZER;
 
-bool init_watches(bool limits_marks) {
+bool init_watches(void) {
     state = allocate_shared(sizeof *state, false);
-    return init_fanotify_groups(limits_marks);
+    return init_fanotify_groups();
 }
 
 static uint32_t *bucket_of(const unsigned char *handle, size_t length) {

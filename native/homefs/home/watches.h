@@ -11,9 +11,9 @@ struct file_handle;
 
 /*
  * Allocates the table and creates the fanotify groups. Call as root, before supervise_worker(). Returns false
- * with errno if this kernel cannot watch directories. See init_fanotify_groups() for `limits_marks`.
+ * with errno if this kernel cannot watch directories.
  */
-bool init_watches(bool limits_marks);
+bool init_watches(void);
 
 /*
  * Adds a watch that a killed worker process left, if any, to the index of find_watch(). Call once per node ID

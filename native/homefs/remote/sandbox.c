@@ -12,7 +12,6 @@
 #include "homefs/remote/user-namespace.h"
 #include "homefs/run-paths.h"
 #include "homefs/syscalls.h"
-#include "lib/confined-root.h"
 #include "lib/errors.h"
 #include "lib/passed-descriptor.h"
 #include "lib/service-names.h"
@@ -123,14 +122,10 @@ static void add_devices(const struct sandbox_config *sandbox) {
     for (size_t i = 0; i < sandbox->gpu_device_count; i++)
         add_file_layer(mount, sandbox->gpu_devices[i], sandbox->gpu_devices[i],
                        MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC);
-    /* The node's /dev/pts would let a tainted tree read and write the user's other terminals. */
-    if (sandbox->is_confined)
-        add_layer("/dev/pts", make_mount("devpts", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC,
-                                         (const char *const[]){"max", "64", NULL}));
-    else add_bind_layer("/dev/pts", "/dev/pts", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC);
+    add_bind_layer("/dev/pts", "/dev/pts", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC);
 }
 
-static void add_run(const struct sandbox_config *sandbox) {
+static void add_run(void) {
     char owner[16];
     snprintf(owner, sizeof owner, "%d", UNPRIVILEGED_UID);
     int mount =
@@ -143,47 +138,18 @@ static void add_run(const struct sandbox_config *sandbox) {
     if (file >= 0) close(file);
     add_layer("/run", ok ? mount : -1);
     /* The sockets through which krg's tools reach this node's agent. */
-    if (!sandbox->is_confined && access("/run/krg", F_OK) == 0)
+    if (access("/run/krg", F_OK) == 0)
         add_bind_layer("/run/krg", "/run/krg", NOSUID_NODEV | MOUNT_ATTR_RDONLY);
     /*
      * krg's own executables. If a process that was started in the sandbox migrates away, the deputy that
-     * replaces the process here is executed from this directory. A tainted tree gets only that file, for the
-     * reason that add_confined_sys() gives.
+     * replaces the process here is executed from this directory.
      */
-    char programs[4096], deputy[4200];
+    char programs[4096];
     ssize_t length = readlink("/proc/self/exe", programs, sizeof programs - 1);
     programs[length > 0 ? length : 0] = '\0';
-    const char *directory = dirname(programs);
-    snprintf(deputy, sizeof deputy, "%s/krg-deputy", directory);
-    if (sandbox->is_confined)
-        add_file_layer(mount, "/run/krg-programs/krg-deputy", deputy, NOSUID_NODEV | MOUNT_ATTR_RDONLY);
-    else add_bind_layer("/run/krg-programs", directory, NOSUID_NODEV | MOUNT_ATTR_RDONLY);
+    add_bind_layer("/run/krg-programs", dirname(programs), NOSUID_NODEV | MOUNT_ATTR_RDONLY);
     /* CRIU's cache of kernel features, which must describe this node's kernel. */
     if (file >= 0) add_bind_layer("/run/criu.kdat", "/run/criu.kdat", NOSUID_NODEV | MOUNT_ATTR_RDONLY);
-}
-
-/*
- * A tainted tree must share no kernel directory with the node. A listing into a page of a stalled homefs
- * holds the directory's lock, and would block the agent, which creates cgroups. All instances of sysfs share
- * one such lock. The tree therefore gets only the single files from which run-time libraries learn the number
- * of CPUs and the size of a huge page.
- */
-static void add_confined_sys(void) {
-    static const char *const FILES[] = {"/sys/devices/system/cpu/online", "/sys/devices/system/cpu/possible",
-                                        "/sys/devices/system/cpu/present",
-                                        "/sys/kernel/mm/transparent_hugepage/enabled",
-                                        "/sys/kernel/mm/transparent_hugepage/hpage_pmd_size"};
-    int mount = make_mount("tmpfs", NOSUID_NODEV, (const char *const[]){"mode", "0555", "size", "64k", NULL});
-    add_layer("/sys", mount);
-    for (size_t i = 0; i < sizeof FILES / sizeof *FILES; i++)
-        if (access(FILES[i], F_OK) == 0)
-            add_file_layer(mount, FILES[i], FILES[i], NOSUID_NODEV | MOUNT_ATTR_RDONLY);
-    /* Older versions of glibc count these directories. */
-    for (long cpu = sysconf(_SC_NPROCESSORS_CONF) - 1; cpu >= 0; cpu--) {
-        char name[64];
-        snprintf(name, sizeof name, "devices/system/cpu/cpu%ld", cpu);
-        mkdirat(mount, name, 0755);
-    }
 }
 
 static void add_sys(void) {
@@ -193,16 +159,10 @@ static void add_sys(void) {
 }
 
 static void collect_layers(const struct sandbox_config *sandbox) {
-    /* A tainted tree sees only the processes in its Landlock domain (lib/confine-guest.h). */
-    const char *const proc_options[] = {"hidepid", sandbox->is_confined ? "ptraceable" : "off", NULL};
-    add_layer("/proc", make_mount("proc", NOSUID_NODEV | MOUNT_ATTR_NOEXEC, proc_options));
-    /* This file names the user's keys. A device on a nodev mount cannot be opened. */
-    if (sandbox->is_confined && access("/proc/keys", F_OK) == 0)
-        add_bind_layer("/proc/keys", "/dev/null", NOSUID_NODEV | MOUNT_ATTR_RDONLY);
-    if (sandbox->is_confined) add_confined_sys();
-    else add_sys();
+    add_layer("/proc", make_mount("proc", NOSUID_NODEV | MOUNT_ATTR_NOEXEC, (const char *const[]){NULL}));
+    add_sys();
     add_devices(sandbox);
-    add_run(sandbox);
+    add_run();
     add_gpu_libraries(sandbox);
 }
 
@@ -295,7 +255,7 @@ static int take_from_home(int root, const char *path, bool *is_directory) {
 
 /* Attaches the layers, and then the parts of /dev and /run that come from the home node. */
 static void cover_home(const struct sandbox_config *sandbox, int root) {
-    struct run_paths run = list_run_paths(root, sandbox->is_confined);
+    struct run_paths run = list_run_paths(root);
     bool is_directory[MAX_RUN_PATHS];
     int shm_mount = take_from_home(root, "dev/shm", is_directory), run_mounts[MAX_RUN_PATHS];
     for (size_t i = 0; i < run.count; i++)
@@ -311,26 +271,10 @@ static void cover_home(const struct sandbox_config *sandbox, int root) {
     setfsuid(sandbox->user->uid);
 }
 
-/*
- * Returns the root of a confined sandbox's mount namespace: an empty, read-only file system, to which `root`
- * has been moved (lib/confined-root.h).
- */
-static int enclose_home(int root) {
-    char parent[] = CONFINED_ROOT;
-    int mount = make_mount("tmpfs", NOSUID_NODEV, (const char *const[]){"mode", "0755", NULL});
-    if (mount < 0 || mkdirat(mount, dirname(parent) + 1, 0755) != 0 ||
-        mkdirat(mount, &CONFINED_ROOT[1], 0755) != 0 || !restrict_mount(mount, MOUNT_ATTR_RDONLY, false) ||
-        !attach_mount(dup(mount), open_mount_point(AT_FDCWD, "/dev")) ||
-        !attach_mount(dup(root), open_mount_point(mount, &CONFINED_ROOT[1])))
-        die(EXIT_REFUSED, "cannot create the root directory of a confined sandbox: %m");
-    return mount;
-}
-
 /* Makes the home's files the root directory, and detaches the old root. */
-static void pivot_to_home(const struct sandbox_config *sandbox, int root) {
-    if (fchdir(sandbox->is_confined ? enclose_home(root) : root) != 0 ||
-        syscall(SYS_pivot_root, ".", ".") != 0 || umount2(".", MNT_DETACH) != 0 || fchdir(root) != 0 ||
-        (sandbox->is_confined && chroot(".") != 0))
+static void pivot_to_home(int root) {
+    if (fchdir(root) != 0 || syscall(SYS_pivot_root, ".", ".") != 0 || umount2(".", MNT_DETACH) != 0 ||
+        fchdir(root) != 0)
         die(EXIT_REFUSED, "cannot make the home node's file system the root directory: %m");
 }
 
@@ -384,9 +328,7 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
     const uint64_t setup_capabilities =
         1ULL << CAP_SYS_ADMIN | 1ULL << CAP_SYS_CHROOT | 1ULL << CAP_SETUID | 1ULL << CAP_SETGID;
     umask(0);
-    int namespace_flags = CLONE_NEWNS | CLONE_NEWUTS;
-    if (sandbox->is_confined) namespace_flags |= CLONE_NEWIPC | (sandbox->has_network ? 0 : CLONE_NEWNET);
-    if (unshare(namespace_flags) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+    if (unshare(CLONE_NEWNS | CLONE_NEWUTS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         sethostname(sandbox->name, strlen(sandbox->name)) != 0)
         die(EXIT_REFUSED, "cannot create namespaces: %m");
     struct fuse_mount home = create_fuse_mount(sandbox, sandbox->device, open("/sys", O_PATH | O_CLOEXEC));
@@ -401,7 +343,7 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
     int root = mount_home_root(home.mount, mounter);
     cover_home(sandbox, root);
     raise_read_ahead(home.read_ahead);
-    pivot_to_home(sandbox, root);
+    pivot_to_home(root);
     hold_sandbox(lifeline_fd, supervisor_fd, home.abort, mounter);
 }
 

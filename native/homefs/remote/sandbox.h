@@ -20,14 +20,9 @@ struct sandbox_config {
     char *const *gpu_devices, *const *gpu_libraries;
     size_t gpu_device_count, gpu_library_count;
     bool has_network; /* the caller has created a network namespace, for krg-netproxy */
-    /*
-     * For a tainted tree: share no network, System V IPC or ptys with this node, and omit the agent's
-     * sockets. See lib/confine-guest.h for the rest of the confinement.
-     */
-    bool is_confined;
-    int device;   /* open /dev/fuse, which the holder's parent serves */
-    int mounter;  /* the mounter's end of its socket to the holder's parent; see mounter.h */
-    int replayer; /* the replayer's end of such a socket; see replayer.h */
+    int device;       /* open /dev/fuse, which the holder's parent serves */
+    int mounter;      /* the mounter's end of its socket to the holder's parent; see mounter.h */
+    int replayer;     /* the replayer's end of such a socket; see replayer.h */
     _Atomic uint32_t *replayer_pid; /* shared memory */
 };
 

@@ -5,19 +5,17 @@
  *
  * Links: homefs
  * Replaces: allocate_shared init_fanotify_groups init_event_queue fanotify_indicator reply_to_agent
- * Replaces: notify_agent is_server_restricted
+ * Replaces: notify_agent
  * Covers: homefs/home/requests.c homefs/home/attribute-requests.c homefs/home/directory-requests.c
  * Covers: homefs/home/file-requests.c homefs/home/name-requests.c homefs/home/entries.c homefs/home/inodes.c
  * Covers: homefs/home/handles.c homefs/home/replies.c homefs/home/locks.c homefs/home/mapped-files.c
  * Covers: homefs/home/shadow-locks.c homefs/home/page-twins.c homefs/home/lock-conflicts.c
  * Covers: homefs/home/special-files.c homefs/home/deadlock-probes.c
  * Covers: homefs/home/content-log.c homefs/home/name-log.c
- * Covers: homefs/home/free-space.c homefs/home/depth-guard.c homefs/home/symlink-guard.c
  */
 #include "homefs/home/locks.c"
 
 #include "homefs/home/cache-invalidation.h"
-#include "homefs/home/commit-gate.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/name-log.h"
@@ -36,26 +34,18 @@ enum event {
     EVENT_INCOMING_PROCESS,
     EVENT_CHECK_DEADLOCKS,
     EVENT_PROBE,
-    EVENT_RESTRICT /* from here on, the server applies its own rules for untrusted nodes, but has no view */
 };
 enum { HOME_NODE = 2 };
 
 /* The files in the home's /, which get the node IDs from 3 on, and the handles from 1 on. */
 static const char *const FILES[] = {"a", "b", "c", "e"};
 
-static bool is_restricted;
-
-bool __wrap_is_server_restricted(void) {
-    return is_restricted;
-}
-
 void *__wrap_allocate_shared(size_t size, bool survives_reset) {
     return map_for_input(size);
 }
 
 /* Closing a fanotify group takes milliseconds, so no file is watched. */
-bool __wrap_init_fanotify_groups(bool limits_marks) {
-    (void)limits_marks;
+bool __wrap_init_fanotify_groups(void) {
     return true;
 }
 
@@ -102,7 +92,7 @@ static void recover_nodes_with_few_descriptors(void) {
 
 static void start_server(void) {
     REQUIRE(mkdir("empty", 0755) == 0 && mkdir("home", 0755) == 0 && mkdir("home/d", 0755) == 0);
-    REQUIRE(symlink("a", "home/l") == 0 && init_invalidation(false));
+    REQUIRE(symlink("a", "home/l") == 0 && init_invalidation());
     init_hidden_paths();
     add_hidden_path(INPUT_DIRECTORY "/home/h", 0);
     init_nodes(open("home", O_PATH), open("empty", O_PATH));
@@ -110,7 +100,6 @@ static void start_server(void) {
     init_lock_owners();
     init_replies();
     init_special_files(getuid());
-    init_commit_gate(false);
     init_undo_log(AT_FDCWD);
     recover_nodes_with_few_descriptors();
     recover_handles();
@@ -175,7 +164,6 @@ static void play(struct reader input) {
         case EVENT_INCOMING_PROCESS: add_incoming_process(in.pid); break;
         case EVENT_CHECK_DEADLOCKS: check_deadlocks(); break;
         case EVENT_PROBE: receive_probe(in.nodeid, &waiters[in.pid % MAX_WAITERS], &message); break;
-        case EVENT_RESTRICT: is_restricted = true; break;
         default: execute(in, message.pos, bytes_left(&message));
         }
     }
