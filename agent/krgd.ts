@@ -20,6 +20,8 @@ import { systemPaths, rootlessPaths } from './cluster/membership/node-files';
 import { SystemdNotify, takeServiceEnvironment } from './platform/linux/systemd-notify';
 import { startRootlessAgent } from './rootless-agent';
 import { withUserPaths } from './platform/config/config';
+import { withFormerUsers } from './upgrade/config-file';
+import { describeUpgrade, planUpgrade } from './upgrade/upgrade';
 import { printable } from '../proto/printable';
 
 const NATIVE_DIRECTORY = join(__dirname, '..', '..', 'native', 'build'); // next to dist/ in the package
@@ -30,7 +32,7 @@ const MAX_REPORTED_CHARACTERS = 4000;
 
 /**
  * Starts the agent, which then runs until a signal stops it. Exits with status 1 if the agent cannot start, 2
- * if the configuration is invalid, and 3 if the node is removed from the cluster.
+ * if the configuration is invalid or a stored format is too new, and 3 if the node is removed from the cluster.
  */
 async function main(values: {
   readonly config?: string;
@@ -42,11 +44,13 @@ async function main(values: {
   const file = values.config ?? (values.user ? rootlessPaths(process.env) : systemPaths).config;
   if (values.config === undefined && isMissing(file))
     return fail(formatRefusal(refusal('not-in-cluster')), 1);
-  const liveConfig = LiveConfig.read(file, (config) =>
-    values.user ? withUserPaths(config, process.env) : config,
+  const liveConfig = LiveConfig.read(file, (config, text) =>
+    values.user ? withUserPaths(config, process.env) : withFormerUsers(config, text),
   );
   if (!liveConfig.ok) return fail(liveConfig.error.message, 2);
-  if (values.check) return void process.stdout.write(`${file} is valid\n`);
+  const upgrade = planUpgrade(liveConfig.value, values.user === true);
+  if (!upgrade.ok) return fail(upgrade.error.message, 2);
+  if (values.check) return void process.stdout.write(`${file} is valid\n${describeUpgrade(upgrade.value)}`);
   const status = `${liveConfig.value.config.node.name} is ready`;
   let isServing = false;
   let hasChanged = false;

@@ -123,6 +123,7 @@ import { Sampler } from './scheduling/balancing/sampler';
 import { AutoMigration } from './scheduling/balancing/auto-migration';
 import { SchedulerRequests } from './scheduling/balancing/scheduler-requests';
 import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
+import { upgradeNode } from './upgrade/upgrade';
 import { acquireInstanceLock } from './platform/daemon/instance-lock';
 import { isUserListedNow } from './platform/linux/account-names';
 import { treeProcessesAtHome } from './migration/trees/processes-at-home';
@@ -168,7 +169,7 @@ export async function startRootAgent(
 ): Promise<() => Promise<void>> {
   loadCertificateFilter(nativeDirectory); // before the first TLS context
   installNodeWorkarounds();
-  const node = await openNode(liveConfig.config, nativeDirectory);
+  const node = await openNode(liveConfig, nativeDirectory);
   const components = buildComponents(node);
   const reservedPids = await recover(components);
   limitWaitsForExec();
@@ -182,7 +183,8 @@ export async function startRootAgent(
 }
 
 // Step 1: sets up the node's directories, cluster identity and kernel resources.
-async function openNode(config: Config, nativeDirectory: string) {
+async function openNode(liveConfig: LiveConfig, nativeDirectory: string) {
+  const { config } = liveConfig;
   mkdirSync(config.paths.run, { recursive: true, mode: 0o755 });
   // A user who can list a directory can hold its kernel lock indefinitely, and so block this thread.
   chmodSync(config.paths.run, 0o711);
@@ -192,7 +194,9 @@ async function openNode(config: Config, nativeDirectory: string) {
   // Only root can list or read the state. Users can only test whether a tree's record exists
   // (record-store.ts).
   chmodSync(config.paths.state, 0o711);
+  const upgradeNotes = upgradeNode(liveConfig, false);
   const member = createClusterContext(config);
+  for (const note of upgradeNotes) member.journal.add('note', note);
   raiseAgentPriority(member.log); // must run before any child process starts
   const pidCursor = new PidCursor(localRange(config.node.id), member.log);
   pidCursor.start(); // before starting helpers, so that their PIDs are in this node's range

@@ -54,6 +54,7 @@ import { listenAtOwnAddress } from './cluster/rpc/rebinding-listener';
 import { every } from './platform/daemon/ticker';
 import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
 import { SettingsRequests } from './scheduling/balancing/settings-requests';
+import { upgradeNode } from './upgrade/upgrade';
 import { acquireInstanceLock } from './platform/daemon/instance-lock';
 import {
   USAGE_REPORT_INTERVAL_MS,
@@ -96,10 +97,12 @@ export async function startRootlessAgent(
   mkdirSync(config.paths.state, { recursive: true, mode: 0o700 });
   chmodSync(run, 0o700); // anyone who can reach the socket can run programs as this user
   acquireInstanceLock(run);
+  const upgradeNotes = upgradeNode(liveConfig, true);
   const filterError = tryLoadCertificateFilter(nativeDirectory); // before the first TLS context
   installNodeWorkarounds();
   const context = createClusterContext(config);
   const { journal, peers, gossip, log } = context;
+  for (const note of upgradeNotes) journal.add('note', note);
   if (filterError !== undefined)
     log.warn(
       { error: filterError },

@@ -1,6 +1,7 @@
 // The entry point of krglab, which runs a cluster of virtual nodes on one machine. Runs the subcommand, and
 // turns errors into a message and an exit status.
 import { CommanderError, type Command } from 'commander';
+import { describeFormerOption } from '../proto/former-options';
 import { exitCodeOf, formatRefusal } from '../proto/errors';
 import { disableInspectorSignal } from '../proto/inspector-signal';
 import { buildProgram } from './commands';
@@ -38,7 +39,9 @@ function reportUsage(error: CommanderError): number {
   if (error.exitCode === 0) return 0; // --help or --version
   if (error.code === 'commander.help')
     return printError('missing subcommand; use start, exec, status, stop, kill, boot, partition or heal', 2);
-  return printError(`${error.message.replace(/^error: |\. Expected .*$/g, '')}; see krglab --help`, 2);
+  const message =
+    describeFormerOption('krglab', error.message) ?? error.message.replace(/^error: |\. Expected .*$/g, '');
+  return printError(`${message}; see krglab --help`, 2);
 }
 
 function printError(message: string, status: number): number {

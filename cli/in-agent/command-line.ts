@@ -3,6 +3,7 @@
 import { Command, CommanderError } from 'commander';
 import { fullName, namesOf, optionsOf } from '../format/completion-script';
 import type { StandaloneFeatures, Terminal } from './command';
+import { describeFormerOption } from '../../proto/former-options';
 
 /** The part of a `Terminal` that prints the help, the version and usage errors. */
 export interface CommandOutput extends Pick<Terminal, 'print' | 'printError' | 'columns'> {
@@ -88,7 +89,9 @@ export function parseArguments(
     if (!(error instanceof CommanderError)) throw error;
     // commander reports --help and --version as errors with exit code 0.
     if (error.exitCode === 0) return 0;
-    terminal.printError(`${describeError(error, selected, args)}; see ${fullName(selected)} --help`);
+    const message =
+      describeFormerOption(command.name(), error.message) ?? describeError(error, selected, args);
+    terminal.printError(`${message}; see ${fullName(selected)} --help`);
     return 2;
   }
 }

@@ -10,6 +10,7 @@ import { PROCESS_STATE_REFUSALS } from './process-state';
 import { REMOTE_EXEC_REFUSALS } from './remote-exec';
 import { SCHEDULING_REFUSALS } from './scheduling';
 import { TASKS_REFUSALS } from './tasks';
+import { UPGRADE_REFUSALS } from './upgrade';
 import { USAGE_REFUSALS } from './usage';
 import { WEB_LAB_REFUSALS } from './web-lab';
 import type { RefusalDefinitions, WithDeclaredAdvice } from './definition';
@@ -27,6 +28,7 @@ export const REFUSALS_BY_SUBJECT: Readonly<Record<string, RefusalDefinitions>> =
   'Addresses and the certificate authority': MEMBERSHIP_REFUSALS,
   Authorization: AUTHORIZATION_REFUSALS,
   'Usage and configuration': USAGE_REFUSALS,
+  Upgrades: UPGRADE_REFUSALS,
   'Web interface and lab': WEB_LAB_REFUSALS,
 };
 
@@ -43,6 +45,7 @@ export const REFUSALS = checkAdviceKeys({
   ...MEMBERSHIP_REFUSALS,
   ...AUTHORIZATION_REFUSALS,
   ...USAGE_REFUSALS,
+  ...UPGRADE_REFUSALS,
   ...WEB_LAB_REFUSALS,
 });
 

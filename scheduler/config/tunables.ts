@@ -10,6 +10,7 @@ import {
   type AutomaticModes,
 } from '../../proto/automatic-modes';
 import { DEFAULT_POLICY, POLICY_NAMES, type PolicyConfig, type PolicyName } from './config';
+import { currentSettingName, FORMER_MODES } from './former-settings';
 import {
   ALL_OFF,
   isSwitchName,
@@ -258,6 +259,12 @@ export function withSetting(settings: Settings, name: string, text: string): Res
   if (name === 'speed') return withSpeed(settings, text);
   if (isSwitchName(name)) return withNodeSwitch(settings, name, text);
   if (isAutomaticName(name)) return withAutoMode(settings, name, text);
+  return withTunable(settings, name, text);
+}
+
+function withTunable(settings: Settings, name: string, text: string): Result<Settings> {
+  const replacement = currentSettingName(name);
+  if (replacement !== undefined) return refuse('scheduler-name-replaced', { name, replacement });
   const numeric = NUMERIC_TUNABLES.find(({ key }) => toSettingName(key) === name);
   const key = numeric?.key ?? BOOLEAN_TUNABLES.find((tunable) => toSettingName(tunable.key) === name)?.key;
   if (key === undefined) return refuse('unknown-scheduler-setting', { name });
@@ -268,7 +275,7 @@ export function withSetting(settings: Settings, name: string, text: string): Res
 }
 
 /**
- * Validates stored settings, which another version of krg may have written. Settings that this version does
+ * Validates stored settings, which may be damaged or edited by hand. Settings that this version does
  * not know or accept are removed and listed in `droppedNames`.
  */
 export function dropInvalidSettings(stored: Settings): {
@@ -326,6 +333,8 @@ function withNodeSwitch(settings: Settings, name: SwitchName, text: string): Res
 function withAutoMode(settings: Settings, name: string, text: string): Result<Settings> {
   const { [name]: _old, ...rest } = settings.automatic ?? {};
   if (text === 'default') return ok({ ...settings, automatic: rest });
+  const replacement = FORMER_MODES.get(text);
+  if (replacement !== undefined) return refuse('scheduler-name-replaced', { name: text, replacement });
   const mode = AUTOMATIC_MODES.find((candidate) => candidate === text);
   return mode === undefined
     ? refuse('invalid-scheduler-choice', { name, text, choices: AUTOMATIC_MODES })
@@ -349,7 +358,7 @@ function parseDecimal(text: string): number {
 }
 
 /** Converts a key such as `reservationMs` to its command-line name, `reservation-ms`. */
-function toSettingName(key: string): string {
+export function toSettingName(key: string): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 

@@ -1,7 +1,7 @@
 // The import order of folders, enforced by lint for values and types alike. Each list starts with the lowest
 // layer: a folder may import the folders before it, but none of the folders after it.
 const LAYERS = {
-  agent: ['platform', 'cluster', 'migration', 'scheduling', 'checkpoint', 'api'],
+  agent: ['platform', 'cluster', 'upgrade', 'migration', 'scheduling', 'checkpoint', 'api'],
   'agent/platform': ['daemon', 'config', 'wire', 'linux', 'native', 'criu'],
   'agent/cluster': ['swim', 'rpc', 'gossip', 'membership', 'netboot'],
   'agent/migration': [

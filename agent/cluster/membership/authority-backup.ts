@@ -6,7 +6,8 @@ import { ok, refuse, type Result } from '../../../proto/errors';
 import { MAX_NODE } from '../../../proto/pid';
 import { attempt } from '../../platform/linux/proc/proc';
 
-const FORMAT = 'krg-ca-backup-1';
+const FORMAT_PREFIX = 'krg-ca-backup-';
+const FORMAT = 2;
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const id = v.pipe(count, v.maxValue(MAX_NODE));
@@ -28,7 +29,16 @@ const backupSchema = v.object({
   machines: listOf(v.object({ id, machine: text, tenure: v.optional(count, 0) })),
   remembered: listOf(v.object({ id, sealedKey: text, publicKey: text })),
 });
-const fileSchema = v.object({ format: v.literal(FORMAT), sha256: v.string(), content: v.unknown() });
+const formatSchema = v.object({
+  format: v.pipe(
+    v.string(),
+    v.startsWith(FORMAT_PREFIX),
+    v.transform((name) => Number(name.slice(FORMAT_PREFIX.length))),
+    v.safeInteger(),
+    v.minValue(1),
+  ),
+});
+const fileSchema = v.object({ ...formatSchema.entries, sha256: v.string(), content: v.unknown() });
 
 /** The state with which another node can run the CA. */
 export type AuthorityBackup = v.InferOutput<typeof backupSchema>;
@@ -41,7 +51,7 @@ export function encodeBackup({ roster: { certificates, removals }, ...rest }: Au
   }));
   const content = { ...rest, roster: { certificates, removals: encoded } };
   return Buffer.from(
-    `${JSON.stringify({ format: FORMAT, sha256: checksumOf(content), content }, null, 1)}\n`,
+    `${JSON.stringify({ format: FORMAT_PREFIX + FORMAT, sha256: checksumOf(content), content }, null, 1)}\n`,
   );
 }
 
@@ -50,6 +60,8 @@ export function encodeBackup({ roster: { certificates, removals }, ...rest }: Au
  * belongs to this cluster's CA certificate. Safe to call with arbitrary input.
  */
 export function decodeBackup(bytes: Buffer, caPem: Buffer | string): Result<AuthorityBackup> {
+  const format = attempt(() => v.parse(formatSchema, JSON.parse(bytes.toString())).format) ?? FORMAT;
+  if (format > FORMAT) return refuse('format-too-new', { subject: 'the backup', format, newest: FORMAT });
   const backup = attempt(() => parseBackup(bytes.toString()));
   const key = backup && attempt(() => createPrivateKey(backup.keyPem));
   if (backup === undefined || key === undefined) return refuse('ca-backup-damaged');
@@ -65,8 +77,11 @@ function parseBackup(file: string): AuthorityBackup | undefined {
       machines: [],
       remembered: [],
     };
-  const { sha256, content } = v.parse(fileSchema, JSON.parse(file));
-  return sha256 === checksumOf(content) ? v.parse(backupSchema, content) : undefined;
+  const { format, sha256, content } = v.parse(fileSchema, JSON.parse(file));
+  if (sha256 !== checksumOf(content)) return undefined;
+  const backup = v.parse(backupSchema, content);
+  // The approvals in format 1 were given to untrusted nodes, and must not admit a member.
+  return format === 1 ? { ...backup, remembered: [] } : backup;
 }
 
 function checksumOf(content: unknown): string {

@@ -24,6 +24,7 @@ import type { ClusterContext } from './cluster-context';
 import { JoinRequests } from './join-requests';
 import { JoinServer } from './join-server';
 import { writePrivateFile } from './node-files';
+import { APPROVALS_DIRECTORY } from './remembered-machines';
 import type { RosterExchange } from './roster-exchange';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'gossip' | 'identity' | 'journal' | 'log' | 'peers'>;
@@ -236,7 +237,10 @@ export class AuthorityHost {
   private storeOf<Name extends 'machines' | 'remembered'>(
     name: Name,
   ): RecordStore<AuthorityBackup[Name][number]> {
-    return new RecordStore(join(this.stateDirectory, name), 'power');
+    return new RecordStore(
+      join(this.stateDirectory, name === 'machines' ? name : APPROVALS_DIRECTORY),
+      'power',
+    );
   }
 
   private snapshot(): AuthorityBackup {

@@ -29,7 +29,7 @@ import { RecordStore } from '../../platform/daemon/record-store';
 import { macOf } from '../../platform/linux/neighbors';
 import { validateClaim, type Authority } from './authority';
 import type { ClusterContext } from './cluster-context';
-import { RememberedMachines } from './remembered-machines';
+import { APPROVALS_DIRECTORY, RememberedMachines } from './remembered-machines';
 import { isSealedKey } from './sealed-key';
 import { parseToken } from './token-format';
 import { WaitingList } from './waiting-list';
@@ -105,7 +105,7 @@ export class JoinRequests {
     this.setting = new RecordStore(join(lib, 'authority', 'asking'), 'power');
     this.recordStore = new RecordStore(join(lib, 'authority', 'machines'), 'power');
     this.machineRecords = this.recordStore.readAll();
-    this.remembered = new RememberedMachines(join(lib, 'authority', 'remembered'));
+    this.remembered = new RememberedMachines(join(lib, 'authority', APPROVALS_DIRECTORY));
     this.allowed = this.setting.readAll()[0]?.isAllowed === true;
   }
 

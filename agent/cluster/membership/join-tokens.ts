@@ -1,6 +1,6 @@
 // The store of join tokens on the CA node, which holds the cluster's certificate authority. Records
 // survive a power loss, and are kept until the token expires or is revoked, even if the token is used up.
-import { isValidOwner, kindOf, type MemberKind, type Owner } from '../rpc/member-names';
+import { kindOf, type MemberKind, type Owner } from '../rpc/member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
 import { deriveTokenKey, newToken, formatToken } from './token-format';
 import type { TokenStatus } from '../../../proto';
@@ -14,7 +14,6 @@ export interface TokenRecord extends MemberKind {
   readonly expiresMs: number;
   readonly maxUses: number;
   readonly used: number;
-  /** Always stored, even if false: a record without it is invalid. */
   readonly isUntrusted: boolean;
   /**
    * The SHA-256 (hex) of the public key that last used the token. The machine with that key may use a
@@ -38,11 +37,6 @@ interface RetiredToken {
   readonly reason: 'token-expired' | 'token-revoked';
 }
 
-function isComplete({ isUntrusted, maxUses, owner }: TokenRecord): boolean {
-  const hasLimits = typeof isUntrusted === 'boolean' && typeof maxUses === 'number';
-  return hasLimits && (owner === undefined || isValidOwner(owner));
-}
-
 export class JoinTokens {
   private readonly recordStore: RecordStore<TokenRecord>;
   private tokens: TokenRecord[];
@@ -55,9 +49,6 @@ export class JoinTokens {
   ) {
     this.recordStore = new RecordStore(directory, 'power');
     this.tokens = this.recordStore.readAll();
-    // Fail closed: a token of an older version must not admit a trusted node, any number of nodes, or an owner
-    // without a name.
-    for (const token of this.tokens) if (!isComplete(token)) this.remove(token);
   }
 
   /**

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { userDirectory, type UserEnvironment } from '../../../proto/user-directory';
 import type { Config } from '../../platform/config/config';
+import { FORMER_CONFIG_MARKER } from '../../platform/daemon/formats';
 import { replaceFile } from '../../platform/daemon/replace-file';
 import { defaults } from '../../platform/config/defaults';
 import { renderInitialConfig } from '../../platform/config/template';
@@ -84,7 +85,7 @@ export function writeNode(
   node: Config['node'],
   { caPem, certPem, keyPem, authorityKeyPem }: NodeSecrets,
 ): void {
-  for (const stale of [...ROSTER_DIRECTORIES, 'authority', 'identity', 'own-address'])
+  for (const stale of [...ROSTER_DIRECTORIES, 'authority', 'identity', 'own-address', FORMER_CONFIG_MARKER])
     rmSync(join(paths.lib, stale), { recursive: true, force: true });
   mkdirSync(paths.lib, { recursive: true, mode: 0o700 });
   writePrivateFile(paths.ca, caPem);

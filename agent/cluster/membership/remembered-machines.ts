@@ -4,6 +4,9 @@
 import { RecordStore } from '../../platform/daemon/record-store';
 import { verifyChallengeSignature, isSealedKey, type SealedKey } from './sealed-key';
 
+/** The store's directory, below the directory of the CA's state. */
+export const APPROVALS_DIRECTORY = 'approvals';
+
 interface Remembered extends SealedKey {
   readonly id: number;
 }

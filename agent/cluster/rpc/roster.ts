@@ -56,11 +56,10 @@ class EntryTable<Entry extends { readonly node: number; readonly signature: Buff
   private readonly entries = new Map<number, Entry>();
   private readonly store: RecordStore<Omit<Entry, 'signature'> & { readonly signature: string }>;
 
-  // `defaults` supplies the fields that an older version did not store.
-  constructor(directory: string, isValid: (entry: Entry) => boolean, defaults: Partial<Entry> = {}) {
+  constructor(directory: string, isValid: (entry: Entry) => boolean) {
     this.store = new RecordStore(directory, 'power');
     for (const record of this.store.readAll()) {
-      const entry = { ...defaults, ...record, signature: Buffer.from(record.signature, 'base64') } as Entry;
+      const entry = { ...record, signature: Buffer.from(record.signature, 'base64') } as Entry;
       if (isValid(entry)) this.entries.set(entry.node, entry);
     }
   }
@@ -113,14 +112,7 @@ export class Roster extends EventEmitter<RosterEvents> {
       const member = parseMemberCertificate(certPem, this.ca);
       if (member !== undefined) this.members.set(member.id, member);
     }
-    this.removals = new EntryTable<SignedRemoval>(
-      directory('removed'),
-      (entry) => verifyRemoval(entry, this.ca),
-      {
-        tenure: 0,
-        removedMs: 0,
-      },
-    );
+    this.removals = new EntryTable(directory('removed'), (entry) => verifyRemoval(entry, this.ca));
     this.addresses = new EntryTable(directory('addresses'), (entry) => this.isAnnouncedByNode(entry));
     this.authorities = new EntryTable(directory('authority-node'), (entry) =>
       verifyAuthority(entry, this.ca),

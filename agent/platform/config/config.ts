@@ -1,7 +1,6 @@
 // The schema and parser of krg.toml, the configuration file of the agent (krg's daemon on each node).
 // Converts TOML text to a validated `Config`, or to a refusal: an expected error with a code and a message.
 // Does no I/O. The defaults are in defaults.ts, and docs/reference/configuration.md describes every key.
-import type * as Toml from 'smol-toml' with { 'resolution-mode': 'import' };
 import * as v from 'valibot';
 import { ok, refusal, refuse, refused, type Refusal, type Refused, type Result } from '../../../proto/errors';
 import { REQUESTED_MODES } from '../../../proto/migration-mode';
@@ -15,10 +14,9 @@ import { defaults } from './defaults';
 import { keyLines, lineOf } from './key-lines';
 import { suggestKey } from './suggest-key';
 import { type UserEnvironment, userRunDirectory, userDirectory } from '../../../proto/user-directory';
-// smol-toml also ships a CommonJS build, but its type declarations are ESM only, so TypeScript rejects a
-// plain import.
-// oxlint-disable-next-line typescript/no-require-imports
-const { parse, stringify, TomlError } = require('smol-toml') as typeof Toml;
+import { CONFIG_FORMAT } from '../daemon/formats';
+import { currentKey, upgradeTable, whyRemoved, type Table } from './former-keys';
+import { parse, stringify, TomlError } from './toml';
 
 const text = (expected: string): v.GenericSchema<string> =>
   v.pipe(v.string(expected), v.regex(/^[^\s\0]+$/, expected));
@@ -274,7 +272,7 @@ export type Config = v.InferOutput<typeof configSchema>;
 
 /**
  * Parses and validates the text of a krg.toml, and fills in the defaults. `fileName` is used only in error
- * messages.
+ * messages. A file without the key `format` may use the keys of format 1.
  *
  * @returns the configuration, or a refusal for the first problem found. The message names the file and, where
  * known, the line and the key.
@@ -283,7 +281,9 @@ export function parseConfig(toml: string, fileName: string): Result<Config> {
   const table = parseToml(toml, fileName);
   if (!table.ok) return table;
   const locate = (key: string): string => locationOf(fileName, toml, key);
-  const checked = v.safeParse(configSchema, table.value);
+  const current = toCurrentFormat(table.value, fileName, locate);
+  if (!current.ok) return current;
+  const checked = v.safeParse(configSchema, current.value);
   if (!checked.success) {
     // A misspelled required key is also missing. The unknown key is reported, because it has a line.
     const issue = checked.issues.find(({ expected }) => expected === 'never') ?? checked.issues[0];
@@ -293,18 +293,41 @@ export function parseConfig(toml: string, fileName: string): Result<Config> {
   return conflict === undefined ? ok(checked.output) : refused(conflict);
 }
 
+function toCurrentFormat(
+  { format, ...table }: Table,
+  fileName: string,
+  locate: (key: string) => string,
+): Result<Table> {
+  if (format === undefined) return ok(upgradeTable(table).table);
+  if (format === CONFIG_FORMAT) return ok(table);
+  if (typeof format === 'number' && format > CONFIG_FORMAT)
+    return refuse('format-too-new', { subject: fileName, format, newest: CONFIG_FORMAT });
+  return refuse('config-invalid-value', {
+    location: locate('format'),
+    key: 'format',
+    value: formatValue(format),
+    expected: String(CONFIG_FORMAT),
+  });
+}
+
+/** Like `keyLines`, but also finds a key that the file has under its former name. */
+export function currentKeyLines(toml: string): ReadonlyMap<string, number> {
+  const lines = [...keyLines(toml)];
+  return new Map([...lines.map(([key, line]) => [currentKey(key), line] as const), ...lines]);
+}
+
 // The location includes the line of the key. For a missing key, the line is that of the enclosing table.
 function locationOf(fileName: string, toml: string, key: string): string {
-  const line = lineOf(key, keyLines(toml));
+  const line = lineOf(key, currentKeyLines(toml));
   return line === undefined ? fileName : `${fileName}: line ${line}`;
 }
 
 /** Serializes a configuration as TOML that `parseConfig` reads back to the same value. */
 export function renderConfig(config: Config): string {
-  return `${stringify(config).trimEnd()}\n`;
+  return `${stringify({ format: CONFIG_FORMAT, ...config }).trimEnd()}\n`;
 }
 
-function parseToml(toml: string, fileName: string): Result<unknown> {
+function parseToml(toml: string, fileName: string): Result<Table> {
   try {
     return ok(parse(toml));
   } catch (error) {
@@ -316,7 +339,7 @@ function parseToml(toml: string, fileName: string): Result<unknown> {
 
 // Uses only the first line of the parser's message. The remaining lines are a source excerpt, which does not
 // fit in a one-line error.
-function syntaxError(error: Toml.TomlError, fileName: string): Refused {
+function syntaxError(error: InstanceType<typeof TomlError>, fileName: string): Refused {
   const reason = (error.message.split('\n')[0] ?? '').replace(/^Invalid TOML document: /, '');
   return refuse('config-syntax-error', {
     file: fileName,
@@ -347,6 +370,10 @@ function keyOf(issue: v.BaseIssue<unknown>): string {
 // table.
 function describeTableIssue(issue: v.BaseIssue<unknown>, key: string, location: string): Refusal {
   if (issue.expected === 'never') {
+    const reason = whyRemoved(key);
+    if (reason !== undefined) return refusal('config-removed-key', { location, key, reason });
+    const replacement = currentKey(key);
+    if (replacement !== key) return refusal('config-renamed-key', { location, key, replacement });
     const suggestion = suggestKey(key, keysOf(configSchema));
     return suggestion === undefined
       ? refusal('config-unknown-key', { location, key })

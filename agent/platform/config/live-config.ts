@@ -3,9 +3,8 @@
 import { readFileSync } from 'node:fs';
 import { ok, type ConfigReply, type ConfigValue, type Result } from '../../../proto';
 import { formatRefusal, refuse } from '../../../proto/errors';
-import { parseConfig, type Config } from './config';
+import { currentKeyLines, parseConfig, type Config } from './config';
 import { applyReloadable, changesBetween, flatten, describeChange, redact, type ConfigChange } from './diff';
-import { keyLines } from './key-lines';
 import { defaultReason } from './defaults';
 import type { Journal } from '../daemon/log';
 
@@ -26,7 +25,7 @@ export interface ReloadHooks {
   runtimeOverrides(): ReadonlyMap<string, { readonly value: unknown; readonly setBy: string }>;
 }
 
-type ConfigAdapter = (config: Config) => Config;
+type ConfigAdapter = (config: Config, text: string) => Config;
 
 /** Holds the agent's shared `Config` object, and updates that object in place on a reload. */
 export class LiveConfig {
@@ -37,7 +36,8 @@ export class LiveConfig {
   private constructor(
     readonly path: string,
     readonly config: Config,
-    private text: string,
+    /** The contents of the file when the agent last read or rewrote the file. */
+    public text: string,
     private readonly adapt: ConfigAdapter,
   ) {}
 
@@ -54,7 +54,7 @@ export class LiveConfig {
       return refuse('config-unreadable', { file: path, error: (error as Error).message });
     }
     const config = parseConfig(text, path);
-    return config.ok ? ok(new LiveConfig(path, adapt(config.value), text, adapt)) : config;
+    return config.ok ? ok(new LiveConfig(path, adapt(config.value, text), text, adapt)) : config;
   }
 
   /** Connects the running agent. Until this call, `reload` does nothing. */
@@ -91,7 +91,7 @@ export class LiveConfig {
 
   /** Lists every effective value with its origin, in the order of the configuration. */
   describeAll(): ConfigReply {
-    const lines = keyLines(this.text);
+    const lines = currentKeyLines(this.text);
     const overrides = this.hooks?.runtimeOverrides() ?? new Map<string, { value: unknown; setBy: string }>();
     const values = new Map([
       ...flatten(this.config),

@@ -3,7 +3,7 @@
 // its peers. A joining machine proves knowledge of a token without sending the token's secret. The last test
 // covers the initial configuration file of a node.
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
@@ -267,26 +267,6 @@ describe('join tokens', () => {
     for (const hours of [0, -1, NaN, 1e9])
       expect(tokens.create(hours, 0, 0)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
   });
-
-  test.each([{ isHost: true }, {}, { isUntrusted: false, owner: { uid: 1000, gid: 100 } }])(
-    'a record of an older version, with %j, is invalid',
-    (oldFields) => {
-      const path = mkdtempSync(join(directory, 'old-tokens-'));
-      const created = new JoinTokens(path, authority);
-      for (const isUntrusted of [true, true, false]) created.create(1, 0, 0, undefined, isUntrusted);
-      const [old = '', untrusted = '', trusted = ''] = created.list(0).map(({ id }) => id);
-      const file = join(path, '1.json');
-      const record = JSON.parse(readFileSync(file, 'utf8')) as object;
-      writeFileSync(file, JSON.stringify({ ...record, isUntrusted: undefined, ...oldFields }));
-
-      const tokens = new JoinTokens(path, authority);
-      expect(tokens.keyOf(old, 0)).toBeUndefined();
-      expect(tokens.use(old, 'a', 0)).toBe(false);
-      expect(tokens.list(0)).toHaveLength(2);
-      expect(tokens.kindOf(untrusted, 0)).toEqual({ isUntrusted: true });
-      expect(tokens.use(trusted, 'a', 0)).toBe(true);
-    },
-  );
 
   test('are stored without their secret', () => {
     const path = join(directory, 'secrets');
