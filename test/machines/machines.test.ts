@@ -114,7 +114,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     for (const node of NODES) await run(node, `echo '${FIREWALL}' | nft -f -`);
     await Promise.all(NODES.map((node) => run(node, `apt-get -qq install ${files.path}/krg_*.deb`)));
     expect(await failure('n1', 'krgrun --survive true')).toContain('not in a cluster yet');
-    const output = await run('n1', 'krgadm init');
+    const output = await run('n1', 'SUDO_USER=alice krgadm init');
     const { argv, token } = parseJoinCommand(output);
     const line = argv.join(' ');
     expect(await failure('n2', line, token)).toMatch(/timed out.*firewall.*7701/s);
@@ -178,6 +178,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
   });
 
   test("balance a user's long-running processes automatically", async () => {
+    await run('n1', 'krgadm scheduler automatic sessions');
     const loops = await startProgram(
       `sh -c 'for i in 1 2 3 4; do awk "BEGIN { while (1) n++ }" & done; wait'`,
     );

@@ -46,7 +46,7 @@ async function expectProgress(n1: VirtualMachine, file: string): Promise<void> {
 }
 
 async function suspendAndResume(n1: VirtualMachine, n2: VirtualMachine): Promise<void> {
-  const { argv, token } = parseJoinCommand(await n1.run('krgadm init --address 10.99.0.1'));
+  const { argv, token } = parseJoinCommand(await n1.run('krgadm init --users alice --address 10.99.0.1'));
   await n2.run(`echo ${token} >/run/token`);
   await n2.run(`${argv.join(' ')} </run/token`);
   await n1.run('krgadm cluster stop --stay'); // no balancing

@@ -42,7 +42,7 @@ beforeEach(async () => {
   };
   const lib = join(directory, 'lib');
   mkdirSync(lib);
-  config = { node: { id: 2 }, paths: { lib }, tls } as Config;
+  config = { node: { id: 2 }, paths: { lib }, tls, access: { users: ['*'] } } as Config;
   [oldKey, journal, roster] = [issued.keyPem, [], new Roster(lib, ca.certPem)];
   roster.addCertificate(issued.certPem);
   const agent = { config, peers: { members: [] }, journal: { add: () => undefined } };
@@ -112,7 +112,7 @@ test('one token cannot take all node IDs', async () => {
   const created = authority.tokens.create(1, 0, Date.now());
   const token = parseToken(created.ok ? created.value : '')?.id ?? '';
   const outcomes = [];
-  for (let machine = 0; machine < 17; machine++) {
+  for (let machine = 0; machine < 2; machine++) {
     const { requestPem } = await createSigningRequest();
     const claim = {
       requestPem,
@@ -124,7 +124,7 @@ test('one token cannot take all node IDs', async () => {
     const admitted = await authority.admit(token, claim, new Date());
     outcomes.push(admitted.ok ? 'admitted' : admitted.error.code);
   }
-  expect(outcomes).toEqual([...Array<string>(16).fill('admitted'), 'token-used']);
+  expect(outcomes).toEqual(['admitted', 'token-used']);
 });
 
 test('a single-use token does not admit its first key again after a renewal', async () => {

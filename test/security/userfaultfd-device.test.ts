@@ -43,7 +43,7 @@ async function listDescriptorsOfCriu(node: string): Promise<void> {
     process.env.KRG_FAILPOINTS = '1'; // the lab's agents inherit the variable
     lab = await startLab({ nodes: 2, bare: true });
     await shell('n2', DELETE_DEVICE);
-    await shell('n1', 'krgadm init');
+    await shell('n1', "krgadm init --users '*'");
     await joinNode(lab, 'n2');
     await waitUntilConnected(lab, ['n1', 'n2']);
     await shell('n1', 'krgadm cluster stop --stay');

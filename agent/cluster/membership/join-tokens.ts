@@ -22,11 +22,6 @@ export interface TokenRecord extends MemberKind {
   readonly keyFingerprint?: string | undefined;
 }
 
-/**
- * The number of members that a token admits unless its creator chooses a number. Each member occupies one of
- * the cluster's few node IDs, so a leaked token must not be able to take them all.
- */
-const DEFAULT_USES = { machines: 16, rootlessAgents: 4 } as const;
 const MAX_TOKENS = 256; // more unexpired tokens than this serve no purpose
 const HOUR_MS = 3_600_000;
 const MAX_HOURS = 24 * 365;
@@ -55,7 +50,7 @@ export class JoinTokens {
    * Creates a token, and returns the text to enter on the joining machine. By default the token admits
    * trusted nodes.
    *
-   * @param maxUses how many members the token admits, or 0 for the default
+   * @param maxUses how many members the token admits, or 0 for one member
    * @param owner if set, the token admits only rootless agents of this user
    * @param isUntrusted whether machines join as untrusted nodes
    */
@@ -71,7 +66,7 @@ export class JoinTokens {
       id: token.id,
       key: deriveTokenKey(token.secret).toString('hex'),
       expiresMs: nowMs + hours * HOUR_MS,
-      maxUses: maxUses || DEFAULT_USES[owner === undefined ? 'machines' : 'rootlessAgents'],
+      maxUses: maxUses || 1,
       used: 0,
       ...(owner === undefined ? {} : { owner }),
       isUntrusted,

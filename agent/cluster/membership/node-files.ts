@@ -60,12 +60,14 @@ export function isRootlessAuthority(caPem: string): boolean {
   return new X509Certificate(caPem).subject.startsWith(`CN=${ROOTLESS_AUTHORITY_PREFIX} `);
 }
 
-/** The certificates and keys of a new node. Only the CA node has `authorityKeyPem`. */
-export interface NodeSecrets {
+/** The certificates, keys and users of a new node. Only the CA node has `authorityKeyPem`. */
+export interface NodeSetup {
   readonly caPem: string;
   readonly certPem: string;
   readonly keyPem: string;
   readonly authorityKeyPem?: string;
+  /** The value of `access.users`, which a rootless agent does not have. */
+  readonly users: readonly string[];
 }
 
 /**
@@ -83,7 +85,7 @@ export function checkCanBecomeNode({ config, authorityKey, isSystemWide }: NodeP
 export function writeNode(
   paths: NodePaths,
   node: Config['node'],
-  { caPem, certPem, keyPem, authorityKeyPem }: NodeSecrets,
+  { caPem, certPem, keyPem, authorityKeyPem, users }: NodeSetup,
 ): void {
   for (const stale of [...ROSTER_DIRECTORIES, 'authority', 'identity', 'own-address', FORMER_CONFIG_MARKER])
     rmSync(join(paths.lib, stale), { recursive: true, force: true });
@@ -94,7 +96,7 @@ export function writeNode(
   if (authorityKeyPem !== undefined) writePrivateFile(paths.authorityKey, authorityKeyPem);
   const { ca, cert, key, authorityKey } = paths;
   const tls = { ca, cert, key, ...(authorityKeyPem === undefined ? {} : { authority_key: authorityKey }) };
-  writePrivateFile(paths.config, renderInitialConfig({ node, tls }, paths.isSystemWide));
+  writePrivateFile(paths.config, renderInitialConfig({ node, tls }, paths.isSystemWide, users));
   rmSync(paths.joiningKey, { force: true });
 }
 

@@ -11,6 +11,7 @@ import { OWNER_POLICIES } from '../../../scheduler/rules/owner';
 import { parseDuration } from '../../../cli/format/time';
 import { accountListSchema } from './account-list';
 import { defaults } from './defaults';
+import { escapeWildcards, hiddenPathSchema } from './hidden-paths';
 import { keyLines, lineOf } from './key-lines';
 import { suggestKey } from './suggest-key';
 import { type UserEnvironment, userRunDirectory, userDirectory } from '../../../proto/user-directory';
@@ -21,10 +22,6 @@ import { parse, stringify, TomlError } from './toml';
 const text = (expected: string): v.GenericSchema<string> =>
   v.pipe(v.string(expected), v.regex(/^[^\s\0]+$/, expected));
 const path = v.pipe(v.string('an absolute path'), v.regex(/^\/[^\0]*$/, 'an absolute path'));
-const hiddenPath = v.pipe(
-  v.string('an absolute path or a path that starts with ~/'),
-  v.regex(/^~?\/[^\0]+$/, 'an absolute path or a path that starts with ~/'),
-);
 const publicPath = v.pipe(
   v.string('an absolute path'),
   v.regex(/^(\/(?!\.\.?(\/|$))[^\0/]+)+$/, 'an absolute path below /, without a final slash'),
@@ -99,6 +96,8 @@ const configSchema = v.strictObject({
   access: v.optional(
     v.strictObject({
       users: v.optional(accountListSchema, [...defaults.access.users]),
+      // If absent, `users` applies to the guests too.
+      guests: v.optional(accountListSchema),
       mapped_users: v.optional(accountListSchema, [...defaults.access.mapped_users]),
     }),
     {},
@@ -229,7 +228,7 @@ const configSchema = v.strictObject({
     v.strictObject({
       allow_root: v.optional(v.boolean('true or false'), defaults.sandbox.allow_root),
       network: v.optional(v.boolean('true or false'), defaults.sandbox.network),
-      hidden: v.optional(v.array(hiddenPath, 'a list of paths'), [...defaults.sandbox.hidden]),
+      hidden: v.optional(v.array(hiddenPathSchema, 'a list of paths'), [...defaults.sandbox.hidden]),
       public: v.optional(v.array(publicPath, 'a list of paths'), [...defaults.sandbox.public]),
       cache_ttl_s: v.optional(integerBetween(0, 86_400), defaults.sandbox.cache_ttl_s),
     }),
@@ -324,7 +323,8 @@ function locationOf(fileName: string, toml: string, key: string): string {
 
 /** Serializes a configuration as TOML that `parseConfig` reads back to the same value. */
 export function renderConfig(config: Config): string {
-  return `${stringify({ format: CONFIG_FORMAT, ...config }).trimEnd()}\n`;
+  const sandbox = { ...config.sandbox, hidden: config.sandbox.hidden.map(escapeWildcards) };
+  return `${stringify({ format: CONFIG_FORMAT, ...config, sandbox }).trimEnd()}\n`;
 }
 
 function parseToml(toml: string, fileName: string): Result<Table> {

@@ -27,7 +27,7 @@ const DEFAULTS_TABLE = {
   },
   access: {
     users: withReason(
-      ['*'],
+      ['@krg'],
       'who may use krg on this node, such as ["alice", "@staff"]; "*" is everybody, and root always may',
     ),
     mapped_users: withReason(

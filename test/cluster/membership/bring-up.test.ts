@@ -117,6 +117,7 @@ test('sends nothing to a cluster that does not match the token, and rejects a to
 });
 
 test('lets machines join, after which every node sees all nodes', async () => {
+  await lab.output('n1', ['krgadm', 'scheduler', 'automatic', 'sessions']);
   const first = await tryJoin('n2', joinCommand.token);
   expect(first).toMatchObject({
     code: 0,
@@ -124,21 +125,21 @@ test('lets machines join, after which every node sees all nodes', async () => {
     stdout: expect.stringContaining('Joined the cluster: n2 (10.77.0.2:7700) is node 2.') as string,
   });
   expect(first.stdout).toContain('n2 is connected: 2 of 2 nodes are online.');
-  const second = await tryJoin('n3', `${joinCommand.token}\n`);
+  const second = await tryJoin('n3', `${(await createJoinCommand(lab, 'n1')).token}\n`);
   expect(second).toMatchObject({ code: 0, stderr: '' });
   await waitForMembers(NODES, 1, 2, 3);
   await eventually(
     () => lab.output('n1', ['krgadm', 'cluster', 'status']),
     (output) => output === 'status: up on 3 nodes',
   );
-  // The settings made by krgadm init also apply to nodes that join later.
+  // Nodes that join later get the cluster's mode.
   const scheduler = await eventually(
     () => lab.exec('n1', ['krgadm', 'scheduler']),
     ({ code }) => code === 0, // the command fails if a node does not reply within two seconds
   );
   expect(scheduler.stdout).toMatch(/^n1, n2, n3:\n[^]*\nautomatic +sessions /);
   expect(await lab.output('n1', ['krgadm', 'token'])).toMatch(
-    /^ID +EXPIRES +USED +FOR\n\w{8} [-\d]+ [:\d]+ 2 of 16 +nodes$/,
+    /^ID +EXPIRES +USED +FOR(\n\w{8} [-\d]+ [:\d]+ 1 of 1 +nodes){2}$/,
   );
 });
 

@@ -106,7 +106,7 @@ test('doctor and init name the program that has taken the port', async () => {
   );
   server.stdin.end();
   await server.result();
-  const created = await shell('n1', 'krgadm init');
+  const created = await shell('n1', 'krgadm init --users 4242');
   expect(created).toMatchObject({
     code: 0,
     stderr: '',

@@ -49,7 +49,7 @@ beforeAll(async () => {
   mkdirSync(home, { mode: 0o700 });
   chownSync(home, AT_LAPTOP, AT_LAPTOP);
   lab = await startLab({ nodes: 3, bare: true, scratch: 'everywhere' });
-  const initOutput = await lab.output('n1', ['krgadm', 'init']);
+  const initOutput = await lab.output('n1', ['krgadm', 'init', '--users', '*']);
   const nodeJoinCommand = parseJoinCommand(initOutput);
   await runJoin(lab, 'n2', nodeJoinCommand);
   const machine = await joinOnLaptop(nodeJoinCommand, '--user');

@@ -247,7 +247,7 @@ describe('join tokens', () => {
   test('expire, can be revoked, and can be single-use, all across restarts', () => {
     const path = join(directory, 'tokens');
     const created = new JoinTokens(path, authority);
-    const texts = [created.create(1, 0, 0), created.create(1, 1, 0), created.create(2, 0, 0)].map((token) =>
+    const texts = [created.create(1, 2, 0), created.create(1, 1, 0), created.create(2, 0, 0)].map((token) =>
       token.ok ? token.value : '',
     );
     const [open = '', once = '', late = ''] = texts.map((text) => parseToken(text)?.id);

@@ -22,7 +22,7 @@ function errorMessageOf(toml: string): string {
 
 test('uses defaults for omitted keys', () => {
   expect(parseOrThrow(NODE + TLS)).toEqual({
-    access: { users: ['*'], mapped_users: [] },
+    access: { users: ['@krg'], mapped_users: [] },
     workstation: {
       owner_policy: 'share',
       owners: [],
