@@ -89,7 +89,6 @@ import { ParentLinks } from './migration/trees/parent-links';
 import { StoppedDeputies } from './migration/trees/stopped-deputies';
 import { readBootId } from './platform/linux/proc/machine';
 import { raiseAgentPriority } from './platform/linux/agent-priority';
-import { applyUntrustedRestrictions } from './cluster/rpc/untrusted-placement';
 import { type ClusterNode } from './cluster/rpc/member-names';
 import { ensureReserveFile, releaseReserveIfFull } from './platform/daemon/private-directory';
 import { replaceFile } from './platform/daemon/replace-file';
@@ -125,8 +124,6 @@ import { SchedulerRequests } from './scheduling/balancing/scheduler-requests';
 import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
 import { upgradeNode } from './upgrade/upgrade';
 import { acquireInstanceLock } from './platform/daemon/instance-lock';
-import { isUserListedNow } from './platform/linux/account-names';
-import { treeProcessesAtHome } from './migration/trees/processes-at-home';
 import { homeUidOf } from './platform/linux/mapped-users';
 import { SleepTimes } from './platform/linux/sleep-times';
 import { loadSchedulingPolicy } from './platform/linux/proc/process-snapshot';
@@ -147,6 +144,7 @@ import { RootAgentProcessSource } from './api/watch/process-source';
 import { NodeWatch } from './api/watch/node-watch';
 import { RootWorkload } from './scheduling/balancing/workload';
 import { ProgressRequests } from './api/processes/progress-requests';
+import { applyWorkerRestrictions } from './cluster/rpc/worker-placement';
 
 const RESERVE_INTERVAL_MS = 10_000;
 const READY_INTERVAL_MS = 100; // how often the file `ready` is updated while some node is not online
@@ -314,7 +312,6 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     () => peers.nodes.map(({ id }) => id),
     (process) => isMigrating(process) || frozenTrees.isInFreezer(process.outerPid),
     automaticMigrations,
-    (uid) => isUserListedNow(config.untrusted.users, uid),
     (process) => isHomeGpuInReach(agent, process),
     (uid) => homeUidOf(config, uid),
   );
@@ -397,7 +394,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   const execPlacement = new ExecPlacement(agent, balancer, capabilities, callers);
   const requests = new ProcessRequests(agent, listing, balancer, capabilities, execPlacement);
   const coordinator = new Coordinator(agent, sourceOutcome, (pid) =>
-    chooseNode(agent, { requests, balancer, capabilities }, pid),
+    chooseNode(agent, { requests, balancer }, pid),
   );
   const failedNodes = new Failover(agent, coordinator, (isFit) => findLeastLoadedNode(balancer, isFit));
   const migrations: MigrationRequests = new MigrationRequests(agent, coordinator, requests);
@@ -809,22 +806,17 @@ function periodicWork(
 // CPU count and speed. The result may be the process's current node.
 async function chooseNode(
   agent: RootAgentContext,
-  {
-    requests,
-    balancer,
-    capabilities,
-  }: { requests: ProcessRequests; balancer: Balancer; capabilities: CapabilityStore },
+  { requests, balancer }: { requests: ProcessRequests; balancer: Balancer },
   pid: number,
 ): Promise<ClusterNode | undefined> {
-  const { allow = [], deny = [] } =
-    (await requests.clusterProcesses({ pids: [pid], withReasons: false, withRelatives: false, node: 0 }))
-      .processes?.[0] ?? {};
+  const {
+    allow = [],
+    deny = [],
+    uid,
+  } = (await requests.clusterProcesses({ pids: [pid], withReasons: false, withRelatives: false, node: 0 }))
+    .processes?.[0] ?? {};
   const userSets = { deny, ...(allow.length === 0 ? {} : { allow }) };
-  const sets = applyUntrustedRestrictions(userSets, agent, pid, () =>
-    capabilities.hasUntrustedOptIn(
-      treeProcessesAtHome(agent, pid).flatMap(({ outerPid }) => agent.table.byOuterPid(outerPid) ?? []),
-    ),
-  );
+  const sets = applyWorkerRestrictions(userSets, agent.peers, pid, () => uid === 0);
   const best = findLeastLoadedNode(balancer, (id) => mayRunOn(sets, id));
   return agent.peers.nodes.find(({ id }) => id === best);
 }

@@ -124,7 +124,6 @@ const PEER: LimitsOf<PeerHandlers> = {
   FileLocks: limits(SMALL, LARGE),
   TransferLocks: limits(LARGE, SMALL),
   TransferSockets: limits(SMALL),
-  GrantExports: limits(LARGE, SMALL),
   CreateSavepoint: limits(TREE, SMALL),
   ExportFiles: limits(SMALL, MEDIUM),
   FileBarrier: limits(SMALL),

@@ -169,11 +169,7 @@ export class CheckpointWriter {
     private readonly agent: Dependencies,
     private readonly deps: CheckpointWriterDeps,
   ) {
-    this.warmWorkers = new WarmWorkers(
-      agent,
-      (root) => sandboxOf(agent, root),
-      (root) => outsiderOf(agent, root),
-    );
+    this.warmWorkers = new WarmWorkers(agent, (root) => sandboxOf(agent, root), outsiderOf);
   }
 
   /**

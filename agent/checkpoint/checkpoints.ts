@@ -164,15 +164,16 @@ export class Checkpoints {
     const { config, peers } = this.agent;
     if (hasJobEnded(request))
       return { refusal: toRefusalMessage(refusal('process-exited', { pid: request.pid })) };
+    const { pid } = request;
+    const { taint, comm = '' } = this.agent.remoteTrees.get(pid)?.record ?? {};
+    if (taint !== undefined)
+      return { refusal: toRefusalMessage(refusal('process-tainted', { pid, comm, node: taint.node })) };
     const nodeRequest = { ...request, token: '', previousToken: '' };
     // The default directory, and any other below `paths.lib`, is on the home node's own disk, so the images
-    // must be sent there. Other directories are written by the node where the tree runs, except for a tainted
-    // tree, whose checkpoint only the home node can mark as tainted.
+    // must be sent there. Other directories are written by the node where the tree runs.
     const isManagedDirectory =
       request.directory === '' || request.directory.startsWith(`${config.paths.lib}/`);
-    const isTainted = this.agent.remoteTrees.get(request.pid)?.record.taint !== undefined;
-    if (node !== undefined && (isManagedDirectory || isTainted))
-      return this.checkpointRemote(nodeRequest, node, capacity);
+    if (node !== undefined && isManagedDirectory) return this.checkpointRemote(nodeRequest, node, capacity);
     if (node === undefined || node === peers.self.id) return this.checkpointLocal(nodeRequest, capacity);
     return this.toReply(await peers.call(node, 'WriteCheckpoint', nodeRequest, CHECKPOINT_TIMEOUT_MS));
   }

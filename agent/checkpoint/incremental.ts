@@ -33,8 +33,8 @@ export interface BaseCheckpoint {
   readonly transferToken: string;
 }
 
-/** The node that writes a checkpoint, and the owner and taint of the tree. */
-export interface CheckpointOrigin extends Pick<Manifest, 'node' | 'taintedBy'> {
+/** The node that writes a checkpoint, and the owner of the tree. */
+export interface CheckpointOrigin extends Pick<Manifest, 'node'> {
   readonly owner: Owner | undefined;
 }
 
@@ -69,10 +69,10 @@ export async function linkBaseCheckpoint(
 
 // A node's page hashes are valid only for checkpoints written by the same node. The base may belong to an
 // earlier holder of the PID, and whoever restores the new checkpoint can read all of the base's memory.
-function hasOrigin(base: Manifest, { node, owner, taintedBy }: CheckpointOrigin): boolean {
+function hasOrigin(base: Manifest, { node, owner }: CheckpointOrigin): boolean {
   return (
     base.node === node &&
-    base.taintedBy === taintedBy &&
+    base.taintedBy === undefined &&
     owner !== undefined &&
     isSameOwner(ownerOf(base), owner)
   );

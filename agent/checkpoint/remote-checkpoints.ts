@@ -1,7 +1,6 @@
 // Checkpoints a process tree that runs on a remote node to the disk of its home node. This works like the
 // first half of a migration whose target is that disk: the remote node dumps the tree, resumes the tree, and
-// then sends the images. The home node trusts the received data only as far as it would in a migration. This
-// module contains both nodes' parts.
+// then sends the images. This module contains both nodes' parts.
 import {
   userOf,
   homeNode,
@@ -27,8 +26,7 @@ import { listenForData } from '../migration/target/receive-images';
 import { findWrittenByOthers } from '../migration/home/appended-files';
 import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migration/common/open-file-backups';
 import { findPathOwners, storePathOwners, type PathOwners } from '../migration/common/path-owners';
-import { applyHomeRecord, type RecordedTree } from '../migration/common/sanitize-description';
-import { usesHomeFilesDirectly, withHomeSettings } from '../migration/trees/taint';
+import { assertRecordedCredentials } from '../migration/common/recorded-credentials';
 import {
   ManifestReceiver,
   sendManifest,
@@ -40,7 +38,7 @@ import { pagesId } from '../platform/native/native-link';
 import { readStreamPositions } from '../platform/native/stream-positions';
 import type { AgentContext } from '../context';
 import type { DiskCapacity } from './disk-capacity';
-import { linkBaseCheckpoint, type BaseCheckpoint, type CheckpointOrigin } from './incremental';
+import { linkBaseCheckpoint, type BaseCheckpoint } from './incremental';
 import { JobFileSnapshotter, isJobCheckpoint, type JobFileNames } from './read-write-files';
 import {
   completeImages,
@@ -53,7 +51,6 @@ import {
   type Manifest,
   type CheckpointPaths,
 } from './store';
-import { assertSmallFileLists } from '../platform/criu/images';
 
 type Dependencies = Pick<
   AgentContext,
@@ -78,9 +75,6 @@ const SAVEPOINT_TIMEOUT_MS = 5000; // short, because the tree is frozen meanwhil
 // Must exceed the timeout of krg-user-files, the helper that makes the copies.
 const FILE_COPY_TIMEOUT_MS = 15_000;
 const SEND_TIMEOUT_MS = 500_000;
-// The agent holds the manifests of all jobs at once, so an untrusted node must not choose their size. Only a
-// restart reads these fields, and a tainted checkpoint serves only for failover.
-const NO_RESTART_FIELDS = { channels: [], lost: [], criuVersion: '' };
 const QUOTA_ERROR_CODE = 'EDQUOT';
 const DENIED_FILE_PATTERN = /^cannot write ([ -~]+): Operation not permitted$/; // native/pages/fetch-broker.c
 
@@ -106,7 +100,7 @@ export async function fetchRemoteCheckpoint(
   const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
     findWrittenByOthers(agent, [pid], paths),
   );
-  let owners: Promise<PathOwners> | undefined;
+  let owners: PathOwners | undefined;
   let inodes: readonly number[] = [];
   const takeSavepoint = async (
     names: JobFileNames,
@@ -115,13 +109,9 @@ export async function fetchRemoteCheckpoint(
   ): Promise<void> => {
     await agent.failpoints.trigger('home-savepoint');
     inodes = names.inodes;
-    // Only once, because the remote node can repeat the request.
     // For a tree with the remote node's files, the owners of the same paths on this node prove nothing.
-    if (homeFacts?.nodeFiles !== true)
-      await (owners ??= findPathOwners(agent, fileUserOf(homeFacts), reopened));
-    // The copies serve a restart on this node, which a tainted tree never gets.
-    if (isJobCheckpoint(request) && homeFacts?.taint === undefined)
-      await copyReadWriteFiles(agent, copies, node, homeFacts, names);
+    if (homeFacts?.nodeFiles !== true) owners = await findPathOwners(agent, fileUserOf(homeFacts), reopened);
+    if (isJobCheckpoint(request)) await copyReadWriteFiles(agent, copies, node, homeFacts, names);
     fileSavepoints = await agent.fileServers.setSavepoint(homeFacts?.fileServer, pid, orphanCount > 0);
     if (orphanCount > 0) agent.journal.add('note', describeOrphans(pid, orphanCount));
   };
@@ -134,7 +124,10 @@ export async function fetchRemoteCheckpoint(
     remoteTrees.savepointCallbacks.set(token, takeSavepoint);
     remoteTrees.checkpointManifests.set(token, receiver);
     try {
-      const baseCheckpoint = await linkBaseCheckpoint(paths, originOf(agent.peers.name(node), homeFacts));
+      const baseCheckpoint = await linkBaseCheckpoint(paths, {
+        node: agent.peers.name(node),
+        owner: homeFacts?.owner,
+      });
       const remoteRequest = { ...request, token, previousToken: baseCheckpoint.transferToken };
       const reply = await agent.peers.call(node, 'WriteCheckpoint', remoteRequest, CHECKPOINT_TIMEOUT_MS);
       const refusal = refusalOfResult(reply);
@@ -154,7 +147,7 @@ export async function fetchRemoteCheckpoint(
         homeFacts,
         node,
         paths,
-        { ...baseCheckpoint, transferToken: token, received, owners: await owners, inodes, userName },
+        { ...baseCheckpoint, transferToken: token, received, owners, inodes, userName },
         copies,
       );
       if (!accepted.ok) return accepted;
@@ -167,7 +160,7 @@ export async function fetchRemoteCheckpoint(
         survives,
         streams,
         savepoints: survives ? fileSavepoints : [],
-        hasUnloggedChanges: usesHomeFilesDirectly(agent.peers, node, homeFacts),
+        hasUnloggedChanges: node === agent.peers.self.id,
       };
       const checkpoint = await toCheckpointMessage({ manifest, directory });
       const { downtimeMs = 0, noPrecopyReason = '' } = reply.ok ? reply.value : {};
@@ -188,8 +181,8 @@ function describeOrphans(pid: number, count: number): string {
   return `${pid}: the checkpoint omits ${count} orphaned ${count === 1 ? 'process' : 'processes'}, which a restart will not bring back`;
 }
 
-/** The facts about a remote tree that the home node knows without trusting the remote node. */
-type HomeFacts = RecordedTree & Pick<HomeRecord, 'fileServer' | 'taint'>;
+/** The parts of a remote tree's home record that a checkpoint needs. */
+type HomeFacts = Pick<HomeRecord, 'pid' | 'owner' | 'fileServer'>;
 
 function fileUserOf(homeFacts: HomeFacts | undefined): ReturnType<typeof userOf> {
   if (homeFacts?.owner === undefined) throw new RefusalError(refusal('owner-unknown'));
@@ -201,17 +194,13 @@ async function ownerNameOf(homeFacts: HomeFacts | undefined): Promise<string | u
   return user === 'root' ? undefined : reportedUserName(user.uid);
 }
 
-function originOf(node: string, homeFacts: HomeFacts | undefined): CheckpointOrigin {
-  return { node, owner: homeFacts?.owner, taintedBy: homeFacts?.taint?.node };
-}
-
 function receivedManifest({ manifest }: ManifestReceiver, nodeName: string): TreeManifest {
   if (manifest === undefined) throw new Error(`${nodeName} sent the images without a manifest`);
   return manifest;
 }
 
-// A job on another node uses this node's files only if homefs serves them. The remote node could name
-// arbitrary paths, so the paths are checked against what the file server allows.
+// A job on another node uses this node's files only if homefs serves them. The paths come from the
+// user's CRIU, so the paths are checked against what the file server allows.
 async function copyReadWriteFiles(
   agent: Dependencies,
   copies: JobFileSnapshotter,
@@ -222,8 +211,7 @@ async function copyReadWriteFiles(
   const { fileServer } = homeFacts ?? {};
   const user = fileUserOf(homeFacts);
   const hasNoNames = names.rewritten.length + names.written.length === 0;
-  if (hasNoNames || usesHomeFilesDirectly(agent.peers, node, homeFacts))
-    return copies.takeSnapshot(user, names);
+  if (hasNoNames || node === agent.peers.self.id) return copies.takeSnapshot(user, names);
   if (fileServer !== undefined)
     await copies.takeSnapshot(user, names, await createWriteCheck(agent, user, fileServer));
 }
@@ -251,17 +239,18 @@ export async function acceptCheckpoint(
   copies?: Pick<JobFileSnapshotter, 'addToCheckpoint'>,
 ): Promise<Result<{ readonly description: TreeDescription__Output; readonly manifest: Manifest }>> {
   if (homeFacts === undefined) return refuse('process-exited', { pid });
-  const isTrusted = homeFacts.taint === undefined && agent.peers.isTrusted(node);
-  const checked = checkDescription(received.description, homeFacts, isTrusted);
-  if (!checked.ok) return checked;
-  const description = checked.value;
+  const { description } = received;
+  if (description.tree?.pid !== homeFacts.pid) return refuse('checkpoint-identity-mismatch', { pid });
+  try {
+    assertRecordedCredentials(description, homeFacts);
+  } catch (error) {
+    return catchRefusal(error);
+  }
   const manifest = {
     ...(await buildManifest(description, paths.version, agent.peers.name(node), userName)),
     transferToken,
-    taintedBy: homeFacts.taint?.node,
-    ...(homeFacts.taint === undefined ? {} : NO_RESTART_FIELDS),
   };
-  await checkImages(paths.images, isTrusted);
+  await assertOnlyCriuImages(paths.images);
   await completeImages(paths, manifest);
   const precopyRounds = received.precopyRounds > 0 ? round : 0;
   createFinalDirectory(paths.complete, precopyRounds);
@@ -273,7 +262,7 @@ export async function acceptCheckpoint(
     streams: received.streams,
   });
   await storePathOwners(paths.complete, owners);
-  const backUp = usesHomeFilesDirectly(agent.peers, node, homeFacts) ? backUpOpenFiles : backUpServedFiles;
+  const backUp = node === agent.peers.self.id ? backUpOpenFiles : backUpServedFiles;
   const missingFileReason = (await copies?.addToCheckpoint())
     ? undefined
     : await backUp(agent, paths.complete, userOf(description), inodes, homeFacts.fileServer);
@@ -282,11 +271,6 @@ export async function acceptCheckpoint(
     return refuse('open-file-backup-failed', { error: missingFileReason });
   await commitCheckpoint(agent.nativeDirectory, paths);
   return ok({ description, manifest });
-}
-
-async function checkImages(directory: string, isTrusted: boolean): Promise<void> {
-  await assertOnlyCriuImages(directory);
-  if (!isTrusted) assertSmallFileLists(directory);
 }
 
 // Replaces the remote node's error if the real cause was a lack of space here, or a file that krg-pages may not
@@ -361,25 +345,6 @@ export async function sendCheckpoint(
     SEND_TIMEOUT_MS,
   );
   if (refusal !== undefined) throw new RefusalError(refusal);
-}
-
-// Returns the description to store. A later restart or failover trusts that description, because by then it
-// comes from the home node.
-function checkDescription(
-  reported: TreeDescription__Output,
-  home: HomeFacts,
-  isTrusted: boolean,
-): Result<TreeDescription__Output> {
-  if (reported.tree?.pid !== home.pid) return refuse('checkpoint-identity-mismatch', { pid: home.pid });
-  try {
-    const bounded = applyHomeRecord(reported, home, isTrusted);
-    const description = home.taint === undefined ? bounded : withHomeSettings(bounded, home.taint);
-    // Clear the file list. Any file in the list would be opened by root or exported to the next remote node,
-    // and could be truncated by a rollback.
-    return ok(isTrusted ? description : { ...description, files: [] });
-  } catch (error) {
-    return catchRefusal(error);
-  }
 }
 
 async function buildManifest(

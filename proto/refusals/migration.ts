@@ -271,6 +271,13 @@ export const MIGRATION_REFUSALS = {
     summary: "The target's kernel is too old to confine a tainted tree.",
     remedy: 'Choose another node, or upgrade the kernel.',
   },
+  'process-tainted': {
+    kind: 'not-permitted',
+    message: ({ pid, comm, node }: { pid: number; comm: string; node: string }) =>
+      `${pid} (${comm}) ran on the untrusted node ${node} under krg 0.1, and krg has no sandbox for such a program`,
+    summary: 'A process that ran on an untrusted node before the upgrade neither moves nor fails over.',
+    remedy: 'End the program, check its files, and start the program again or restart a checkpoint.',
+  },
   'tainted-descendant': {
     kind: 'cannot-move',
     message: ({ pid, root }: { pid: number; root: number }) =>

@@ -81,7 +81,6 @@ async function createContext(
   names: string[],
   reportedFiles: FileIdentity[],
   fileServer?: number,
-  isExported = (): boolean => true,
 ): Promise<Context> {
   const entries = names.map((name) => ({ message: entryOf(tempPath(name)), raw: Buffer.alloc(0) }));
   writeFileSync(join(images, 'files.img'), imageOf(Buffer.alloc(8), entries));
@@ -89,7 +88,7 @@ async function createContext(
   await storeManifest(images, manifestOf({ files: reportedFiles, isRoot: true }));
   const fileServers = {
     hidden: () => Promise.resolve([tempPath('secret')]),
-    createWriteCheck: () => Promise.resolve(isExported),
+    findServer: () => Promise.resolve({}),
   };
   const remoteTrees = { findByProcess: () => ({ record: { fileServer, node: 1 } }) };
   const table = { all: () => [], refreshChanged: () => undefined };
@@ -98,10 +97,10 @@ async function createContext(
 
 /** Returns the names of the files that the home node would truncate. */
 async function truncatedFiles(
-  ...[names, reportedFiles, fileServer, isExported]: Parameters<typeof createContext>
+  ...[names, reportedFiles, fileServer]: Parameters<typeof createContext>
 ): Promise<string[]> {
   const lengths = await readAppendedLengths(
-    await createContext(names, reportedFiles, fileServer, isExported),
+    await createContext(names, reportedFiles, fileServer),
     images,
     fileServer,
   );
@@ -154,11 +153,6 @@ test.each([
   const log = openSync(tempPath('log'), 'a');
   const found = await findAppendedFilesRemote(context, 7, images).finally(() => closeSync(log));
   expect(found).toMatchObject([{ isShared, wasRemote: false }]);
-});
-
-test('truncates only the files that were exported to an untrusted node', async () => {
-  const isExported = (path?: string): boolean => path === tempPath('log');
-  expect(await truncatedFiles(['log', 'thesis'], [], 1, isExported)).toEqual(['log']);
 });
 
 test('makes a failover without homefs wait if the job appended to more files than can be truncated', async () => {

@@ -162,8 +162,8 @@ test('neither writes nor trusts checkpoints below a directory that another user 
   const { directory } = await writeCheckpoint(65_700);
   const elsewhere = join(tempDir, 'elsewhere');
   mkdirSync(elsewhere);
-  const expectRefused = async (path: string, untrustedPath: string): Promise<void> => {
-    const refusal = { ok: false, error: refusalLike('checkpoint-directory-unsafe', `${untrustedPath} is`) };
+  const expectRefused = async (path: string, unsafePath: string): Promise<void> => {
+    const refusal = { ok: false, error: refusalLike('checkpoint-directory-unsafe', `${unsafePath} is`) };
     expect(await allocateCheckpointPaths(path, 65_700)).toEqual(refusal);
     expect(readdirSync(elsewhere)).toEqual([]);
   };

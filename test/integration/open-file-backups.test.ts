@@ -71,27 +71,6 @@ test('recreates missing files with their contents, and leaves existing files unc
   expect(readFileSync(modified, 'utf8')).toBe('changed');
 });
 
-test("fills a tmpfs only to a quarter with a tainted job's files", () => {
-  const memory = join(scratch.path, 'memory');
-  const paths = ['a', 'b', 'c', 'd'].map((name) => join(memory, name));
-  mkdirSync(memory);
-  // A private mount namespace leaves no mount behind.
-  const runOnTmpfs = (script: string, input: Buffer): string => {
-    const mount = `mount -t tmpfs -o size=10m,uid=${USER} tmpfs .; cd "$PWD"`;
-    const argv = ['--mount', 'sh', '-ec', `${mount}; ${script}`];
-    return execFileSync('unshare', argv, { cwd: memory, input, encoding: 'utf8' });
-  };
-  for (const path of paths) writeFileSync(path, Buffer.alloc(1 << 20));
-  expect(backUp(...paths)).toBe('');
-  const files = paths.map((path) => ({ path, mode: 0o100600, sizeBytes: 1 << 20 }));
-  const recreatedNames = (isTainted: boolean): string =>
-    runOnTmpfs(
-      `${USER_FILES} recreate >/dev/null; echo *`,
-      commandInput('recreate', { batch, files, isTainted }),
-    );
-  expect([recreatedNames(true), recreatedNames(false)]).toEqual(['a b\n', 'a b c d\n']);
-});
-
 test('opens a recreated file to nobody who could not read the original', () => {
   const cwd = join(scratch.path, 'shared');
   const [NAMED, INHERITED, FOREIGN_GROUP] = [4321, 4322, 777];

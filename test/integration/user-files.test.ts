@@ -54,9 +54,6 @@ test('returns the replies of a confined command', async () => {
     expect(await findUsers(process.pid)).toEqual([]);
     const outerPid = Number(readFileSync(join(directory, 'pid'), 'utf8'));
     expect(await findUsers(process.pid, outerPid)).toEqual([{ outerPid }]);
-    expect(decodeReplies('IpcObject', await files.run('ipc-objects', { outerPid }))).toEqual([
-      { description: 'a System V semaphore' },
-    ]);
   } finally {
     isolated.close();
   }

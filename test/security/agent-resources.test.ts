@@ -1,12 +1,10 @@
-// Tests that input from a local user or an untrusted node cannot multiply the agent's work, end the agent, or
+// Tests that input from a local user cannot multiply the agent's work, end the agent, or
 // raise a memory limit. The tests call the modules directly, and need no lab.
 import { EventEmitter, once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { assertRecordFits } from '../../agent/migration/target/record-limits';
 import { changeImage, readImage } from '../../agent/platform/criu/image-format';
-import { sanitizeDescription } from '../../agent/migration/common/sanitize-description';
 import { Guests } from '../../agent/migration/trees/guests';
 import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { spawn } from '../../agent/platform/linux/child-process';
@@ -109,29 +107,6 @@ test('reads the limits of only the outermost cgroups', () => {
   expect(new Cgroups().limitsAt(path)?.shared).toHaveLength(16);
 });
 
-test("bounds the memory size that an untrusted node reports by the tree's limit", () => {
-  const sanitizedSize = (limits: object | null): number =>
-    sanitizeDescription({ processes: [], rssBytes: 2 ** 50 } as never, { limits } as never).rssBytes;
-  expect([{ memoryBytes: 1000 }, { pids: 5 }, null].map(sanitizedSize)).toEqual([1000, 2 ** 50, 2 ** 50]);
-});
-
-test('prefetches no file that an untrusted node names', () => {
-  const reported = { processes: [], residentRanges: [{ path: '/dev/pts/0', offset: 0, bytes: 4096 }] };
-  expect(sanitizeDescription(reported as never, {} as never).residentRanges).toEqual([]);
-});
-
-test("refuses a tainted tree whose user's tainted trees have left too many groups of orphans", () => {
-  const tainted = { pid: 65_601, generation: 1, user: { uid: 1000 }, sandbox: { isConfined: true } };
-  const arriveAmong = (others: object) => (): void =>
-    assertRecordFits(tainted as never, {
-      allWithLeftBehind: () => Array<never>(64).fill({ record: { ...tainted, ...others } } as never),
-    });
-  expect(arriveAmong({ generation: -1 })).toThrow('64 groups of orphans');
-  expect(arriveAmong({})).not.toThrow();
-  expect(arriveAmong({ generation: -1, user: { uid: 1001 } })).not.toThrow();
-  expect(arriveAmong({ generation: -1, sandbox: {} })).not.toThrow();
-});
-
 test('writes no edited image that exceeds the size limit', () => {
   writeFileSync(join(directory, 'files.img'), 'small');
   expect(() => changeImage(directory, 'files.img', () => Buffer.alloc(17 << 20))).toThrow('size limit');
@@ -150,7 +125,7 @@ test('lowers the memory limit again when post-copy has finished', () => {
   expect(readFileSync(limitFile, 'latin1')).toBe('1000');
 });
 
-test("lays out krgview's bricks for any demand that an untrusted node reports", () => {
+test("lays out krgview's bricks for any demand that a node reports", () => {
   const positions = stack(Array<number>(1000).fill(1e12), 1);
   expect(Math.max(...positions.map(({ row, rowSpan }) => row + rowSpan))).toBeLessThanOrEqual(2048);
 });

@@ -1,15 +1,13 @@
 // Tests that another node cannot stall the agent with keys that collide in a Set or Map. V8 hashes numbers,
 // BigInts and strings of digits without a secret, so the tests invert those hash functions. Each test compares
 // the CPU time for such keys with the time for ordinary keys. Needs no lab.
-import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/light';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { RowDeltaDecoder } from '../../agent/api/procfs/row-deltas';
-import { JobStore } from '../../agent/checkpoint/jobs/job-store';
 import { renumberExternalLeaders } from '../../agent/checkpoint/restart-images';
 import { filterReply } from '../../agent/cluster/rpc/untrusted-filter';
-import { assertOwnProcesses } from '../../agent/migration/common/sanitize-description';
 import { requiredCpuFeatures } from '../../agent/migration/source/required-cpu-features';
 import { ghostsIn } from '../../agent/platform/criu/image-ghosts';
 import { ANSWERS_FILE, takeAnswers } from '../../agent/platform/criu/image-prctl';
@@ -116,16 +114,6 @@ test("the PIDs in a checkpoint's process tree", () =>
     return () => renumberExternalLeaders(image);
   }));
 
-test("the thread IDs in the file names of a job's checkpoint", () =>
-  expectNoSlowdown(ordinaryNumbers, collidingNumbers, (tids) => {
-    const jobs = mkdtempSync(join(scratch.path, 'jobs-'));
-    mkdirSync(join(jobs, 'job/1/v1'), { recursive: true });
-    writeFileSync(join(jobs, 'job/job.json'), JSON.stringify({ id: 'job', pid: 1 }));
-    for (const tid of tids.slice(0, KEY_COUNT)) writeFileSync(join(jobs, `job/1/v1/core-${tid}.img`), '');
-    const tree = { pids: [0], owner: { kind: 'user', credentials: { uid: 1 } }, taint: { node: 'n2' } };
-    return () => new JobStore(jobs).recordTaint(tree as never);
-  }));
-
 test("the numbers of a dump's terminals", () =>
   expectNoSlowdown(ordinaryNumbers, collidingNumbers, (indexes) => {
     const withSize = (): Writer => Writer.create().uint32(0x5a).fork().ldelim();
@@ -147,18 +135,6 @@ test('the keys of the rows for /proc', () =>
     );
     const present = Buffer.from(BigUint64Array.from(keys).buffer);
     return () => new RowDeltaDecoder().apply({ series: 1, generation: 1, rows, present });
-  }));
-
-test("the PIDs in a tree's description", () =>
-  expectNoSlowdown(ordinaryNumbers, collidingNumbers, (pids) => {
-    const description = { processes: pids.map((pid) => ({ pid })), channels: [], sockets: [] };
-    const check = (): void =>
-      assertOwnProcesses({ ...description, socketOptions: [], locks: [] } as never, {
-        pid: 0,
-        pids: [],
-        node: 3,
-      });
-    return () => expect(check).toThrow();
   }));
 
 test('the PIDs in a request for a listing', () =>

@@ -267,7 +267,7 @@ describe('a process that executes a setuid program instead of the deputy', () =>
   });
 });
 
-// An untrusted node may truncate an exported library, which discards the stub, and then write its own code there.
+// Another user may truncate a library, which discards the stub, and then write their own code there.
 // The kernel protects only the executed file, which is ld.so in this case.
 test('krg-inject puts its code into the executed file, and into no library', async () => {
   const loader = realpathSync('/lib64/ld-linux-x86-64.so.2');

@@ -45,28 +45,22 @@ beforeEach(() => {
 });
 afterEach(() => scratch.remove());
 
-test.each([
-  ['trusted', undefined, FILES],
-  ['untrusted', { node: 'n2' }, []],
-])(
-  'keeps the appended files of a job on a node that is %s out of the record',
-  async (_kind, taint, stored) => {
-    const store = new JobStore(scratch.path);
-    const agent = {
-      remoteTrees: { findByProcess: () => ({ record: { node: 2, fileServer: 1, comm: 'job', taint } }) },
-      failpoints: { trigger: () => Promise.resolve() },
-      peers: { self: { id: 1 } },
-      table: { byPid: () => undefined },
-    };
-    const checkpoints = {
-      checkpointAtHome: () => Promise.resolve({ checkpoint: { directory: scratch.path } }),
-    };
-    const result = await checkpointJob(agent as never, checkpoints, store, RECORD);
-    expect(result.ok).toBe(true);
-    expect(JSON.stringify([result, store.readAll()]).length).toBeLessThan(1000);
-    expect(await store.readAppended(RECORD, 1)).toEqual(stored);
-  },
-);
+test('keeps the appended files of a remote job out of the record', async () => {
+  const store = new JobStore(scratch.path);
+  const agent = {
+    remoteTrees: { findByProcess: () => ({ record: { node: 2, fileServer: 1, comm: 'job' } }) },
+    failpoints: { trigger: () => Promise.resolve() },
+    peers: { self: { id: 1 } },
+    table: { byPid: () => undefined },
+  };
+  const checkpoints = {
+    checkpointAtHome: () => Promise.resolve({ checkpoint: { directory: scratch.path } }),
+  };
+  const result = await checkpointJob(agent as never, checkpoints, store, RECORD);
+  expect(result.ok).toBe(true);
+  expect(JSON.stringify([result, store.readAll()]).length).toBeLessThan(1000);
+  expect(await store.readAppended(RECORD, 1)).toEqual(FILES);
+});
 
 test("keeps only the restarted job's own paths from the file lists of other jobs", async () => {
   const store = new JobStore(scratch.path);
@@ -143,7 +137,6 @@ test("lists the newest checkpoint although an older checkpoint's list of appende
   expect((await store.withAppendedList(record, checkpoints)).at(-1)).toBe(checkpoints[1]);
 });
 
-// An untrusted node can provoke checkpoints, and keep the disk busy meanwhile.
 test("waits for no disk on the main thread when it writes a job's files", async () => {
   const fsync = jest.spyOn(jest.requireActual<typeof import('node:fs')>('node:fs'), 'fsyncSync');
   const store = new JobStore(scratch.path);

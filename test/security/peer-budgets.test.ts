@@ -379,7 +379,7 @@ test("does not fill the file system with the copy of a deleted file's image", as
       join(directory, 'ghost-file-1.img'),
       Buffer.concat([image([8, 0]), Buffer.alloc(600 << 10)]),
     );
-    await expect(renameGhosts(directory, { uid: 1000, gid: 1000, groups: [] }, 'restricted')).rejects.toThrow(
+    await expect(renameGhosts(directory, { uid: 1000, gid: 1000, groups: [] }, 'served')).rejects.toThrow(
       'not enough disk space',
     );
     expect(readdirSync(directory)).toHaveLength(2);

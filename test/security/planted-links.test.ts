@@ -69,7 +69,6 @@ test("a user's link does not redirect the working directory of root's remote com
   expect(run.stderr).toMatch(/symbolic links/);
 });
 
-// An untrusted node creates links as the user, in every directory that the user's guests may write.
 test("a link that belongs to the user does not redirect the user's restored process", async () => {
   const base = '/tmp/planted-as-user';
   await createFiles('n1', base);

@@ -1,89 +1,18 @@
-// Tests that an untrusted node cannot exhaust its home's CPU or memory by repeating frames on a relay, and
-// cannot signal a guest's parent.
+// Tests what a relay does with repeated frames, and with frames that wait for a barrier or for post-copy.
 import { spawn } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
-import { Socket } from 'node:net';
 import { constants } from 'node:os';
-import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { TLSSocket } from 'node:tls';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { budgetOf } from '../../agent/cluster/rpc/peer-budget';
-import { RelaySocket } from '../../agent/cluster/rpc/relay-socket';
-import { BarrierQueue } from '../../agent/migration/trees/barrier-queue';
 import { Guest } from '../../agent/migration/trees/guest';
 import { ParentLinks } from '../../agent/migration/trees/parent-links';
 import { RemoteTree } from '../../agent/migration/trees/remote-tree';
-import { FramedSocket } from '../../agent/platform/native/framed-socket';
 import { encodeFrame, FRAME, FrameReader, ReceivedFrame } from '../../agent/platform/wire/frames';
 import { encodeControl } from '../../agent/platform/wire/control';
 import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 
 const payload = encodeControl('ProcessStatus', { pid: process.pid, waitStatus: 0 });
-
-test('charges an untrusted node the CPU time that its frames take', () => {
-  const [budget, costMs] = [budgetOf({ id: 200, isUntrusted: true }), 20];
-  const charge = jest.spyOn(budget, 'charge');
-  const socket = new Socket();
-  const relay = new RelaySocket(socket as TLSSocket, budget, false);
-  relay.on('frame', () => {
-    const before = process.cpuUsage();
-    while (process.cpuUsage(before).user < costMs * 1000) continue;
-  });
-  socket.emit('data', encodeFrame(FRAME.stopped, payload));
-  relay.close();
-  expect(charge.mock.calls.reduce((sum, [ms]) => sum + ms, 0)).toBeGreaterThanOrEqual(costMs);
-});
-
-// In a tree with thousands of processes, one HELLO takes this long, because every deputy gets a copy.
-describe('frames that each take 30 ms', () => {
-  const numbers = [0, 1, 2, 3, 4];
-  const chunk = Buffer.concat(numbers.map((number) => encodeFrame(FRAME.hello, Buffer.of(number))));
-  const newStream = (): TLSSocket => {
-    const stream = new PassThrough();
-    return Object.assign(stream, { setNoDelay: () => stream }) as never;
-  };
-  let events: (number | 'turn')[];
-
-  function handle(frame: ReceivedFrame): void {
-    events.push(frame.payload.readUInt8(0));
-    setImmediate(() => events.push('turn'));
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30);
-  }
-
-  const oneFramePerTurn = numbers.flatMap((number) => [number, 'turn']);
-  beforeEach(() => (events = []));
-
-  test('are read from a relay in separate turns of the event loop, and none is lost at the end', async () => {
-    const stream = newStream();
-    const relay = new RelaySocket(stream, budgetOf({ id: 201, isUntrusted: true }), false);
-    relay.on('frame', handle);
-    stream.end(chunk);
-    await once(relay, 'close');
-    await nextTurn();
-    expect(events).toEqual(oneFramePerTurn);
-  });
-
-  test('are delivered in separate turns of the event loop after a barrier', async () => {
-    const queue = new BarrierQueue(() => Promise.resolve());
-    queue.add(new ReceivedFrame(FRAME.eof, [encodeFrame(FRAME.eof)]), () => undefined);
-    for (const frame of new FrameReader().push(chunk)) queue.add(frame, () => handle(frame));
-    while (events.length < oneFramePerTurn.length) await nextTurn();
-    expect(events).toEqual(oneFramePerTurn);
-  });
-
-  test("are read one at a time from each of a sender's sockets while the budget is overdrawn", async () => {
-    const stream = newStream();
-    const link = new FramedSocket(stream);
-    link.chargeTo({ measure: (work) => work(), delayMs: () => 60_000 });
-    const onFrame = jest.fn();
-    link.on('frame', onFrame);
-    stream.write(chunk);
-    await nextTurn();
-    expect(onFrame).toHaveBeenCalledTimes(1);
-  });
-});
 
 test('tells a deputy only once to keep O_APPEND, however often the exit is reported', async () => {
   const sent: number[] = [];
@@ -108,7 +37,7 @@ test('tells a deputy only once to keep O_APPEND, however often the exit is repor
   expect(sent.filter((type) => type === FRAME.keepAppend)).toHaveLength(1);
 });
 
-test('keeps nothing of a dropped relay while the node withholds a file barrier', async () => {
+test('keeps nothing of a dropped relay while a file barrier is stuck', async () => {
   const relay = Object.assign(new EventEmitter(), { send: () => true, close: () => undefined });
   const deputy = Object.assign(new EventEmitter(), { send: () => true, resume: () => undefined });
   const tree = new RemoteTree(
@@ -153,16 +82,6 @@ describe("a guest's node", () => {
       forward: jest.fn(() => true),
     });
 
-  test('bounds the frames for a stalled shim, and has them repeated when the shim has caught up', () => {
-    const [shim, relay] = [newLink(), newLink()];
-    new Guest({} as never, shim as never, () => undefined).attach(relay as never);
-    for (let count = 0; count < 100_000; count++) relay.emit('frame', frameOf(FRAME.groupSignal));
-    expect(shim.forward.mock.calls.length).toBeLessThan(50_000);
-    expect(relay.close).not.toHaveBeenCalled();
-    for (const [, onSent] of shim.forward.mock.calls as [unknown, () => void][]) onSent();
-    expect(relay.close).toHaveBeenCalled();
-  });
-
   test('keeps no frames during a stalled post-copy, and has them repeated afterward', () => {
     const [shim, relay] = [newLink(), newLink()];
     const guest = new Guest({ postcopySource: 2 } as never, shim as never, () => undefined);
@@ -174,16 +93,13 @@ describe("a guest's node", () => {
   });
 });
 
-test.each([
-  ['an untainted tree', undefined, 'SIGUSR1'],
-  ['a tainted tree', { node: 'n2' }, 'SIGTERM'],
-])('delivers a signal for the parent of %s only without a taint', async (_, taint, expected) => {
+test('delivers a signal for the parent of a tree', async () => {
   const parent = spawn('sleep', ['60']);
   const exited = once(parent, 'exit');
   const table = { byOuterPid: () => ({ pid: parent.pid, outerPid: parent.pid }) };
   const tree = {
     user: 'root',
-    record: { pid: process.pid, ppid: parent.pid, taint },
+    record: { pid: process.pid, ppid: parent.pid },
     recordedOuterPid: () => process.pid,
   };
   await new ParentLinks(table as never, NATIVE_DIRECTORY).signalParent(
@@ -191,5 +107,5 @@ test.each([
     constants.signals.SIGUSR1,
   );
   parent.kill(); // has no effect after an earlier fatal signal
-  expect((await exited)[1]).toBe(expected);
+  expect((await exited)[1]).toBe('SIGUSR1');
 });

@@ -736,7 +736,7 @@ print(os.getpid(), flush=True); print(sys.stdin.readline(), end="")`;
   const run = lab.spawn('n1', [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', program], { cwd: '/' });
   const pid = Number((await run.waitForOutput(/^(\d+)\n/))[1]);
   rmSync(pathOn('n1', '/tmp/old-shadow'));
-  // The target has the same check, but an untrusted target would skip the check.
+  // The target has the same check, so the failpoint proves that the source refuses.
   const failpoint = pathOn('n1', '/run/krg/failpoints/source-sent');
   writeFileSync(failpoint, 'fail');
   const result = await lab.exec('n1', ['migrate', String(pid), 'n2']).finally(() => rmSync(failpoint));

@@ -6,17 +6,14 @@ import {
   homeNode,
   ok,
   parseAlias,
-  refuse,
   type CapabilityReply,
   type CapabilityRequest__Output,
   type ListRequest__Output,
   type Process,
 } from '../../../proto';
-import { hasCapability, untrustedChoiceOf, type CapabilitySets } from '../../../proto/capabilities';
+import { hasCapability, type CapabilitySets } from '../../../proto/capabilities';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { isNestedRoot } from '../../migration/trees/nested-trees';
-import { treeProcessesAtHome } from '../../migration/trees/processes-at-home';
-import { changeRecordedCapabilities } from '../../migration/trees/taint';
 import { intersectNodeSets, mayRunOn } from '../../../proto/node-sets';
 import type { Balancer } from '../../scheduling/balancing/balancer';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
@@ -68,70 +65,12 @@ export class ProcessRequests extends ClusterRequests {
     void this.execPlacement.refresh();
   }
 
-  /**
-   * Reads or changes the capability sets and node sets of a process, on the node where the process runs. For
-   * a tainted tree, the home node's record is changed first, and the remote node's reply does not matter.
-   */
+  /** Reads or changes the capability sets and node sets of a process, on the node where the process runs. */
   async changeCapabilities(
-    clientRequest: Omit<CapabilityRequest__Output, 'deputy' | 'tainted' | 'record'>,
+    clientRequest: Omit<CapabilityRequest__Output, 'deputy' | 'record'>,
   ): Promise<CapabilityReply> {
-    const request = { ...clientRequest, deputy: false, tainted: false, record: '' };
-    const homeReply = request.changes.length === 0 ? {} : await this.changeAtHomeIfTainted(request);
-    if (homeReply.refusal) return homeReply;
-    const reply = await this.changeWhereRunning(request);
-    return homeReply.sets ? homeReply : this.updateDeputyCapabilities(request, reply);
-  }
-
-  // Returns an empty reply if the process is not tainted. An untrusted node has no say, and so neither asks nor
-  // is asked.
-  private async changeAtHomeIfTainted(request: CapabilityRequest__Output): Promise<CapabilityReply> {
-    const { peers, table } = this.agent;
-    const home = homeNode(request.pid);
-    if (home === peers.self.id) return this.changeTaintedTree(request);
-    const mayBeTainted =
-      peers.self.isUntrusted !== true &&
-      peers.nodes.some(({ id, isUntrusted }) => id === home && isUntrusted !== true) &&
-      table.byPid(request.pid)?.kind !== 'local';
-    if (home === undefined || !mayBeTainted) return {};
-    const answer = await peers.call(home, 'Capabilities', { ...request, tainted: true }, RPC_TIMEOUT_MS);
-    if (answer.ok) return answer.value;
-    // Without the home node, a change to a tainted tree would seem to succeed and have no effect.
-    const hasUntrustedNodes = peers.nodes.some(({ isUntrusted }) => isUntrusted === true);
-    return hasUntrustedNodes ? { refusal: toRefusalMessage(answer.error) } : {};
-  }
-
-  // Changes the home record and the deputy of a tainted process. The lock, the node sets and the opt-in apply
-  // to the whole tree. Returns an empty reply for any other process.
-  private async changeTaintedTree({
-    pid,
-    changes,
-    actor,
-  }: CapabilityRequest__Output): Promise<CapabilityReply> {
-    const { remoteTrees, table } = this.agent;
-    const tree = remoteTrees.findByProcess(pid);
-    if (tree?.record.taint === undefined) return {};
-    const denial = await checkSignalPermission(
-      this.agent,
-      actor,
-      treeProcessesAtHome(this.agent, tree.record.pid),
-    );
-    if (denial !== undefined) return { refusal: toRefusalMessage(denial) };
-    table.refreshChanged();
-    const deputy = table.byOuterPid(tree.outerPid(pid));
-    const { record } = tree;
-    if (deputy === undefined || record.taint === undefined || remoteTrees.get(record.pid) !== tree)
-      return { refusal: toRefusalMessage(refuse('process-exited', { pid }).error) };
-    const parsed = this.capabilities.parseChanges(changes, record.taint);
-    if (!parsed.ok) return { refusal: toRefusalMessage(parsed.error) };
-    const choiceBefore = untrustedChoiceOf([this.capabilities.sets(deputy)]);
-    const sets = this.capabilities.change(deputy, actor?.uid ?? 0, changes);
-    if (!sets.ok) return { refusal: toRefusalMessage(sets.error) };
-    const choiceAfter = untrustedChoiceOf([sets.value]);
-    const choice = choiceAfter === choiceBefore ? record.taint.choice : choiceAfter;
-    const { locked, nodes } = parsed.value;
-    const capabilities = changeRecordedCapabilities(record.taint, pid, parsed.value.sets, sets.value);
-    remoteTrees.commit({ ...record, taint: { ...record.taint, locked, nodes, choice, capabilities } });
-    return { sets: sets.value };
+    const request = { ...clientRequest, deputy: false, record: '' };
+    return this.updateDeputyCapabilities(request, await this.changeWhereRunning(request));
   }
 
   private async changeWhereRunning(request: CapabilityRequest__Output): Promise<CapabilityReply> {
@@ -154,7 +93,7 @@ export class ProcessRequests extends ClusterRequests {
     );
   }
 
-  // Returns the node that lists the process. If no node does, the process may run on any living trusted node that
+  // Returns the node that lists the process. If no node does, the process may run on any living node that
   // has not answered in time.
   private async findPossibleNodes(pid: number): Promise<number[]> {
     const { gossip, peers } = this.agent;
@@ -163,7 +102,7 @@ export class ProcessRequests extends ClusterRequests {
     const node = processes?.[0]?.node;
     if (node !== undefined) return [node];
     return peers.otherNodes.flatMap(({ id, name }) =>
-      unreachable.includes(name) && peers.isTrusted(id) && gossip.failureDetector.isReachable(id) ? id : [],
+      unreachable.includes(name) && gossip.failureDetector.isReachable(id) ? id : [],
     );
   }
 
@@ -206,11 +145,7 @@ export class ProcessRequests extends ClusterRequests {
    *
    * @returns undefined if no such process runs here
    */
-  localCapabilities(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
-    return request.tainted ? this.changeTaintedTree(request) : this.changeLocalProcess(request);
-  }
-
-  private async changeLocalProcess(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
+  async localCapabilities(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
     const { table, peers } = this.agent;
     table.refreshChanged();
     const alias = parseAlias(request.pid);

@@ -47,7 +47,6 @@ import type { PostcopyServer } from '../../migration/source/postcopy-server';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
-import { treePlacements } from '../../migration/trees/placements';
 import { withTrace } from './migration-trace';
 import { guardMessages } from '../../cluster/rpc/message-validation';
 import { listenForPeers, type ConnectionSource, type PeerListener } from '../../cluster/rpc/peer-listener';
@@ -199,7 +198,7 @@ function createPeerHandlers({
       processes: await requests.localProcesses(request),
       unreachable: [],
     })),
-    Placements: unary(() => ({ placements: treePlacements(agent) })),
+    Placements: unary(() => ({ placements: [] })),
     ProcView: unary((request) => viewSource.snapshotDelta(request)),
     ProcFile: unary((request) => viewSource.readFile(request)),
     Log: unary((request) => requests.localLog(request)),
@@ -301,7 +300,6 @@ function createPeerHandlers({
       agent.homeLocks.passToTarget(tree?.pid ?? 0, target, treePids, locks),
     ),
     TransferSockets: outcomeHandler(({ pid }) => agent.homeSockets.passToTarget(pid)),
-    GrantExports: outcomeHandler(({ tree, files }) => agent.fileServers.pendingExports.grant(tree, files)),
     CreateSavepoint: outcomeHandler(
       ({ token, readWriteFiles, writtenFiles, writtenInodes, orphanCount, reopenedPaths }) =>
         agent.remoteTrees.savepointCallbacks.get(token)?.(

@@ -103,15 +103,14 @@ function ancestorsOf(table: AgentContext['table'], process: NodeProcess | undefi
 
 /**
  * Lists the appended files of a job that was checkpointed on a remote node, from the data that the remote
- * node recorded during the freeze. The list serves a restart after a reboot, which a tainted job never gets.
+ * node recorded during the freeze. The list serves a restart after a reboot.
  */
 export async function findAppendedFilesRemote(
   agent: Pick<AgentContext, 'remoteTrees' | 'files' | 'fileServers' | 'peers' | 'table'>,
   pid: number,
   images: string,
 ): Promise<AppendedFile[]> {
-  const { fileServer, node, taint } = agent.remoteTrees.findByProcess(pid)?.record ?? {};
-  if (taint !== undefined) return [];
+  const { fileServer, node } = agent.remoteTrees.findByProcess(pid)?.record ?? {};
   const lengths = await readAppendedLengths(agent, images, fileServer);
   // A job that has returned home runs on this node, and must not count as another writer.
   const shared = await findWrittenByOthers(agent, [pid], new Set(lengths.map(({ path }) => path)));

@@ -1,6 +1,6 @@
 // Keeps the changes that `krgcapset`, `krgadm allow` and `krgadm deny` make to a job's root process after a
 // checkpoint. A checkpoint contains the capability record (capability-cgroup.ts) from the time of its dump, so a
-// restart would otherwise undo a lock, a node set or the revocation of an opt-in to untrusted nodes.
+// restart would otherwise undo a lock or a node set.
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { decodeSets, withRecordChanges } from '../../../proto/capability-cgroup';

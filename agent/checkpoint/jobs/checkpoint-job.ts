@@ -110,8 +110,7 @@ function locateJob(
   return {
     tree: process === undefined ? [] : table.treeOf(process),
     comm: remoteRecord?.comm ?? process?.stat.comm ?? comm,
-    isRemote:
-      remoteRecord !== undefined && (remoteRecord.node !== peers.self.id || remoteRecord.taint !== undefined),
+    isRemote: remoteRecord !== undefined && remoteRecord.node !== peers.self.id,
   };
 }
 

@@ -1,7 +1,7 @@
 // Stores jobs (periodically checkpointed process trees) on disk, so that they can be restarted after a
 // reboot. Each job has a directory named after the boot ID, the job's start time and its PID, because PIDs
 // alone are reused. The directory holds job.json and the job's checkpoints, in the layout of ../store.ts.
-import { existsSync, opendirSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findLastIndependent } from '../incremental';
@@ -14,7 +14,6 @@ import {
   type StoredCheckpoint,
 } from '../store';
 import { makeRootOwnedDirectory } from '../root-owned-directory';
-import type { HomeRecord } from '../../platform/daemon/record-store';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import {
   flushDirectory,
@@ -22,9 +21,7 @@ import {
   replaceFileDurably,
   syncDirectory,
 } from '../../platform/daemon/replace-file';
-import { readBootId } from '../../platform/linux/proc/machine';
 import { attempt } from '../../platform/linux/proc/proc';
-import { hasPid } from '../../platform/linux/proc/process-ref';
 import type { RemoteTrees } from '../../migration/trees/remote-trees';
 import type { AppendedFile } from './appended-files';
 import { removeTree } from '../../platform/daemon/private-directory';
@@ -64,7 +61,7 @@ export interface JobRecord {
   readonly costMs: number;
 }
 
-/** States that a process ran on the untrusted `node` after the job's checkpoints up to `version` were taken. */
+/** A mark of krg 0.1: a process ran on the untrusted `node` after the job's checkpoints up to `version` were taken. */
 interface TaintRecord {
   readonly node: string;
   readonly version: number;
@@ -111,12 +108,11 @@ export class JobStore {
     return deadJobs.flatMap((record) => this.restorablePids(record));
   }
 
-  // An untrusted node chooses the file names of its checkpoints, which never restart on the home node.
   private restorablePids(record: JobRecord): number[] {
     const pids = this.checkpointNames(record).flatMap((checkpoint) => {
       const directory = this.checkpointPath(record, checkpoint);
       const manifest = readManifest(directory);
-      if (manifest === undefined || manifest.taintedBy !== undefined) return [];
+      if (manifest === undefined) return [];
       const names = attempt(() => readdirSync(directory)) ?? [];
       return names.map((name) => Number(THREAD_IMAGE_PATTERN.exec(name)?.[1] ?? record.pid));
     });
@@ -138,44 +134,10 @@ export class JobStore {
   }
 
   /**
-   * Durably marks the checkpoints of every job that contains a process of a tree which is about to be tainted.
-   * The home record does not survive a reboot, and the untrusted node can withhold all later checkpoints.
-   *
-   * @throws on a disk error
-   */
-  recordTaint({ pids, owner, taint }: Pick<HomeRecord, 'pids' | 'owner' | 'taint'>): void {
-    if (taint === undefined || owner?.kind !== 'user') return;
-    const imageNames = new Set(pids.map((pid) => `core-${pid}.img`));
-    for (const record of this.readAll()) {
-      if (!this.containsAny(record, pids, imageNames, owner.credentials.uid)) continue;
-      const mark: TaintRecord = { node: taint.node, version: this.latestVersion(record) };
-      replaceFile(join(this.directoryOf(record), TAINT_FILE), JSON.stringify(mark), { sync: true });
-      syncDirectory(this.directoryOf(record));
-    }
-  }
-
-  // A PID alone proves nothing, because another user can take the PID of a process that has exited. The UID
-  // in the record is not enough either, because a job can change its UID at any time after its discovery.
-  private containsAny(
-    record: JobRecord,
-    pids: readonly number[],
-    imageNames: ReadonlySet<string>,
-    uid: number,
-  ): boolean {
-    const directories = this.checkpointNames(record).map((name) => this.checkpointPath(record, name));
-    const isListed = (directory: string): boolean => containsAnyFile(directory, imageNames);
-    if (!pids.includes(record.pid) && !directories.some(isListed)) return false;
-    const isRunning =
-      record.bootId === readBootId() && hasPid({ outerPid: record.pid, startTicks: record.startTicks });
-    if (record.uid === uid || (isRunning && pids.includes(record.pid))) return true;
-    return directories.some((directory) => readManifest(directory)?.uid === uid);
-  }
-
-  /**
    * Returns the name of the untrusted node on which one of a job's processes has run since the checkpoint
    * `version`, or undefined.
    *
-   * @throws if the mark of `recordTaint` is unreadable
+   * @throws if the mark is unreadable
    */
   taintSince(record: Pick<JobRecord, 'id'>, version: number): string | undefined {
     const file = join(this.directoryOf(record), TAINT_FILE);
@@ -334,20 +296,4 @@ export class JobStore {
 
 function readManifest(directory: string): Manifest | undefined {
   return attempt(() => JSON.parse(readFileSync(join(directory, MANIFEST_FILE), 'utf8')) as Manifest);
-}
-
-// One user or node chooses the size of the directory, and another the number of names. The time depends only on
-// the smaller of the two.
-function containsAnyFile(directory: string, names: ReadonlySet<string>): boolean {
-  const entries = attempt(() => opendirSync(directory));
-  if (entries === undefined) return false;
-  try {
-    for (let count = 0; count < names.size; count++) {
-      const entry = entries.readSync();
-      if (entry === null || names.has(entry.name)) return entry !== null;
-    }
-  } finally {
-    entries.closeSync();
-  }
-  return [...names].some((name) => existsSync(join(directory, name)));
 }

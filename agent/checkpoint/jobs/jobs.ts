@@ -170,7 +170,7 @@ function awaitsRestart({ state, loss }: Job): boolean {
   return state === 'pending' || loss !== undefined;
 }
 
-const MIN_EARLY_CHECKPOINT_INTERVAL_MS = 2000; // an untrusted node can report a downtime of 0
+const MIN_EARLY_CHECKPOINT_INTERVAL_MS = 2000; // for a job whose checkpoints cost almost no downtime
 
 // Failed checkpoints keep their backoff, and a job that fills the log quickly still gets most of the time.
 function isUndoLogCheckpointDue({ isUndoLogFull, state, plan, lastCheckpointMs, record }: Job): boolean {
@@ -238,7 +238,6 @@ export class Jobs {
       const quota = await ensureQuota(agent, this.store, { uid }, bytes);
       if (!quota.ok) throw new RefusalError(quota.error);
     };
-    agent.remoteTrees.beforeTaint = (record) => this.store.recordTaint(record);
     agent.remoteTrees.beforeLoss = (tree, reason) => this.onTreeLost(tree, reason);
     agent.remoteTrees.onLostAtHome = (processes, reason, needsDecision) =>
       this.markAllLost(this.startedJobsAmong(processes), agent.peers.self.id, reason, needsDecision);

@@ -37,7 +37,6 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   FileLocks: 'any',
   TransferLocks: 'any', // names only locks known to the home node, and cannot release any
   TransferSockets: 'any', // the home node has already chosen the destination
-  GrantExports: 'any', // only once, for the migration in progress
   CreateSavepoint: 'any', // requires the secret token of a checkpoint in progress
   JobUsage: 'any',
   ExchangeQueues: 'any',

@@ -31,9 +31,6 @@ export interface MigrationCandidate {
 }
 
 const DEPARTURE_REASON = 'a job that leaves its home node is checkpointed in the same freeze';
-// The target enforces this rule. The memory may still follow the images while the tree is paused.
-const UNTRUSTED_REASON =
-  'a process that leaves an untrusted node resumes only when all of its memory has arrived';
 
 /** Returns why no memory may be sent after the images, or undefined if post-copy is possible. */
 export function whyNoPostcopy({
@@ -120,10 +117,7 @@ function buildModeInput(agent: Dependencies, candidate: MigrationCandidate, memo
     bandwidthBytesPerS: agent.bandwidth.estimateFor(target),
     dirtyBytesPerS: agent.dirtyRates.estimateFor(root),
     noPrecopyReason: whyNoPrecopy(agent, candidate),
-    noPostcopyReason:
-      whyNoPostcopy(candidate) ??
-      (agent.peers.self.isUntrusted === true ? UNTRUSTED_REASON : undefined) ??
-      whyPostcopyUnsafe(candidate),
+    noPostcopyReason: whyNoPostcopy(candidate) ?? whyPostcopyUnsafe(candidate),
   };
 }
 

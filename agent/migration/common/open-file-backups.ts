@@ -140,25 +140,22 @@ export async function createWriteCheck(
 ): Promise<(path: string) => boolean> {
   const found = await files.find('root', '', await fileServers.hidden(user));
   const hidden = found.flatMap((file) => file?.path ?? []);
-  const isServed = await fileServers.createWriteCheck(fileServer);
+  const server = await fileServers.findServer(({ number }) => number === fileServer);
   return (path) =>
     !NOT_CANONICAL.test(path) &&
     !path.includes('\0') &&
-    isServed(path) &&
+    server !== undefined &&
     !hidden.some((item) => `${path}/`.startsWith(`${item}/`));
 }
 
 /**
  * Recreates missing files from their backups in `directory`. Ignores errors, because CRIU reports any file
  * that is still missing during the restore.
- *
- * @param isTainted whether an untrusted node has chosen the files, which then may not fill a file system
  */
 export async function recreateOpenFiles(
   { files }: Pick<AgentContext, 'files'>,
   directory: string,
   user: FileUser | 'root',
-  isTainted = false,
 ): Promise<void> {
   const wanted = listWritableFiles(directory);
   try {
@@ -166,7 +163,6 @@ export async function recreateOpenFiles(
       await files.run('recreate', {
         batch: { user: idsOf(user), directory, first },
         files: batch,
-        isTainted,
       });
   } catch {
     // After a timeout, the other batches would each wait for the same file system.

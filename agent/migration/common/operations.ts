@@ -34,7 +34,5 @@ export interface Migrator {
 
 /** Changes the Kerrighed capabilities, the lock or the node sets of a process. */
 export interface CapabilityChanger {
-  changeCapabilities(
-    request: Omit<CapabilityRequest__Output, 'deputy' | 'tainted' | 'record'>,
-  ): Promise<CapabilityReply>;
+  changeCapabilities(request: Omit<CapabilityRequest__Output, 'deputy' | 'record'>): Promise<CapabilityReply>;
 }

@@ -26,7 +26,7 @@ const STREAMS_FILE = 'streams';
 const MAX_STREAMS_BYTES = 96 << 20;
 // A shim sends at most one frame per 400 kB, plus a few for each of its 64 channels (native/shim/channel-ends.c).
 const MAX_STREAMS_FRAMES = 1024;
-const CHUNK_BYTES = 1 << 20; // half the size limit of a request from an untrusted node
+const CHUNK_BYTES = 1 << 20; // half the size limit of the request
 const MODES: readonly MigrationMode[] = ['copy', 'postcopy', 'precopy'];
 
 /** A manifest as received or stored. A sender may omit fields of the description that have default values. */

@@ -64,12 +64,6 @@ export class CheckpointSource implements MigrationSource {
   async describe(): Promise<TreeDescription__Output> {
     const { remoteTrees, peers } = this.agent;
     const { directory } = this.checkpoint;
-    const { before, target } = this.plan;
-    // The first exports of a tree come from the open files of its running processes.
-    if (!peers.isTrusted(target) && remoteTrees.get(before.pid)?.record.taint === undefined)
-      throw new RefusalError(
-        refusal('failover-needs-trusted-node', { pid: before.pid, node: peers.name(target) }),
-      );
     const description = this.readDescription();
     const damaged = await findDamaged(directory);
     if (damaged !== undefined)
@@ -119,7 +113,7 @@ export class CheckpointSource implements MigrationSource {
     const truncates = tree?.record.fileServer === undefined && tree?.keepsFiles !== true;
     for (const warning of truncates ? await truncateAppendedFiles(this.agent, directory) : [])
       this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
-    await recreateOpenFiles(this.agent, directory, userOf(description), tree?.record.taint !== undefined);
+    await recreateOpenFiles(this.agent, directory, userOf(description));
     await assertPathOwners(this.agent, directory, userOf(description));
     const images = await makeDecompressedCopy(this.agent.nativeDirectory, directory, isBackupName);
     try {

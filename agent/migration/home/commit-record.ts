@@ -1,8 +1,6 @@
 // Builds the home record that results from a migration. The home record states where a process tree runs, and
 // the home node commits the migration by writing the record.
 import type { DumpReply__Output } from '../../../proto';
-import { homeNode } from '../../../proto/pid';
-import { isForkedByGuest } from '../../cluster/rpc/process-claims';
 import type { MigrationPlan } from '../protocol/home-record';
 import type {
   HomeRecord,
@@ -12,7 +10,6 @@ import type {
   StreamPosition,
 } from '../../platform/daemon/record-store';
 import type { AgentContext } from '../../context';
-import { usesHomeFilesDirectly } from '../trees/taint';
 
 type Dependencies = Pick<AgentContext, 'peers' | 'remoteTrees'>;
 
@@ -32,11 +29,6 @@ interface CommittedTree extends Pick<DumpReply__Output, 'processes' | 'channels'
   readonly limits: HomeRecord['limits'] | null;
   /** The result of `FrozenOriginals.outerPids`. Only the first migration uses the value. */
   readonly outerPids?: HomeRecord['outerPids'] | undefined;
-}
-
-interface Placement {
-  readonly isAtHome: boolean;
-  readonly becomesTainted: boolean;
 }
 
 /**
@@ -62,7 +54,6 @@ export function buildCommitRecord(
       ? initialFields(tree, after.migrationId)
       : carriedFields(agent, previousRecord)),
     visited: [...(previousRecord?.visited ?? [agent.peers.self.id]), target],
-    ...forkedFields(agent, tree, previousRecord, streams !== undefined),
     pid: after.pid,
     comm: tree.processes[0]?.comm ?? '',
     generation: after.generation,
@@ -70,42 +61,14 @@ export function buildCommitRecord(
     nmigs: (previousRecord?.nmigs ?? 0) + 1,
     ppid: tree.ppid,
     limits: tree.limits ?? undefined,
-    ...checkpointFields(placementOf(agent, target, previousRecord), checkpoint, savepoints, streams),
+    ...checkpointFields(target === agent.peers.self.id, checkpoint, savepoints, streams),
     ...(streams === undefined ? {} : restartFields(after.generation, streams, previousRecord)),
-  };
-}
-
-// An untrusted source can add only the PIDs that the source itself assigned. The PIDs in a checkpoint were
-// checked when the checkpoint was stored.
-function forkedFields(
-  { peers }: Dependencies,
-  { processes }: Pick<DumpReply__Output, 'processes'>,
-  previousRecord: HomeRecord | undefined,
-  isFromCheckpoint: boolean,
-): Pick<HomeRecord, 'forkedPids'> {
-  if (previousRecord === undefined) return {};
-  const { node: source, forkedPids: earlier } = previousRecord;
-  const known = new Set(earlier);
-  const isCredible = (pid: number): boolean =>
-    isFromCheckpoint || peers.isTrusted(source) || homeNode(pid) === source || known.has(pid);
-  const forkedPids = processes.map(({ pid }) => pid).filter((pid) => isForkedByGuest(pid) && isCredible(pid));
-  return forkedPids.length === 0 ? {} : { forkedPids };
-}
-
-function placementOf(
-  { peers }: Dependencies,
-  target: number,
-  previousRecord: HomeRecord | undefined,
-): Placement {
-  return {
-    isAtHome: usesHomeFilesDirectly(peers, target, previousRecord),
-    becomesTainted: previousRecord?.taint === undefined && !peers.isTrusted(target),
   };
 }
 
 // Adds the savepoint of the target's file server to the tree's checkpoint.
 function checkpointFields(
-  { isAtHome, becomesTainted }: Placement,
+  isAtHome: boolean,
   checkpoint: CheckpointRecord | undefined,
   savepoints: readonly FileServerSavepoint[],
   streams: readonly StreamPosition[] | undefined,
@@ -113,13 +76,11 @@ function checkpointFields(
   if (checkpoint === undefined) return {};
   // A restart has already rolled back all changes since the earlier savepoints.
   const earlier = streams === undefined ? checkpoint.savepoints : [];
-  // The rollback of an unrestricted server could move an untrusted node's files out of the exports, or bring a
-  // deleted file back into them.
+  // A tree at home bypasses homefs, and thus the undo log.
   return {
-    checkpoint:
-      isAtHome || (becomesTainted && earlier.length > 0)
-        ? { ...checkpoint, savepoints: [], hasUnloggedChanges: true }
-        : { ...checkpoint, savepoints: [...earlier, ...savepoints] },
+    checkpoint: isAtHome
+      ? { ...checkpoint, savepoints: [], hasUnloggedChanges: true }
+      : { ...checkpoint, savepoints: [...earlier, ...savepoints] },
   };
 }
 

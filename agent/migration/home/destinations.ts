@@ -8,7 +8,7 @@ import {
 } from '../../../proto';
 import { failure, formatRefusal, RefusalError } from '../../../proto/errors';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import { checkUserRestrictions } from '../preflight/node-affinity';
+import { checkAffinity } from '../preflight/node-affinity';
 import type { AgentContext } from '../../context';
 import { assertTargetServices, considerTarget } from './prepare-target';
 import { readDescription, unsafePointOf } from './migration-source';
@@ -62,11 +62,11 @@ async function checkDestination(
   description: TreeDescription__Output,
 ): Promise<Destination> {
   const record = agent.remoteTrees.get(pid)?.record;
-  const { nodeFiles = false, nodeNetwork = false, taint } = record ?? {};
+  const { nodeFiles = false, nodeNetwork = false } = record ?? {};
   try {
-    const refusal = checkUserRestrictions(record, description, target, (id) => agent.peers.name(id));
+    const refusal = checkAffinity(description, target, (id) => agent.peers.name(id));
     if (refusal !== undefined) throw new RefusalError(refusal);
-    const subject = { pid, user: userOf(description), nodeFiles, nodeNetwork, taint };
+    const subject = { pid, user: userOf(description), nodeFiles, nodeNetwork };
     const request = { description, source };
     assertTargetServices(target, description, await considerTarget(agent, target, subject, request));
     return { node: target.id, message: '' };

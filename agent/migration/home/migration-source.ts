@@ -12,9 +12,8 @@ import { cannotMigrate, refusal, RefusalError, type Refusal } from '../../../pro
 import type { MigrationPlan } from '../protocol/home-record';
 import { refusalIn, refusalOfResult, unwrapReply } from '../../cluster/rpc/peer-client';
 import type { MigrationOptions } from '../common/operations';
-import { isUserListed } from '../../platform/linux/account-names';
 import type { StreamPosition } from '../../platform/daemon/record-store';
-import { applyHomeRecord, assertFewProcesses } from '../common/sanitize-description';
+import { assertRecordedCredentials } from '../common/recorded-credentials';
 import type { AgentContext } from '../../context';
 import type { OwnerFields } from '../../../proto/owner';
 
@@ -57,7 +56,7 @@ export interface MigrationSource {
 
 /**
  * Unwraps the reply of node `source` to Describe. The home node's record of the tree `pid` bounds the
- * credentials and limits.
+ * credentials.
  *
  * @throws {RefusalError} if the tree cannot migrate
  */
@@ -72,7 +71,8 @@ export function readDescription(
   const record = remoteTrees.get(pid)?.record;
   // Only a tree that has never left this node has no record.
   if (record === undefined && source !== peers.self.id) throw new RefusalError(refusal('owner-unknown'));
-  return record === undefined ? description : applyHomeRecord(description, record, peers.isTrusted(source));
+  if (record !== undefined) assertRecordedCredentials(description, record);
+  return description;
 }
 
 /** Returns why the described tree is not at a safe point, or undefined if it is. */
@@ -89,11 +89,9 @@ export class RunningTreeSource implements MigrationSource {
   readonly node: number;
   /** The owner according to `describe`. The source dumps the tree only with these credentials. */
   private owner: Partial<OwnerFields> = {};
-  /** Whether `untrusted.users` lists the owner. Looked up only for an untrusted target. */
-  private isUserListed = false;
 
   constructor(
-    private readonly agent: Pick<AgentContext, 'config' | 'remoteTrees' | 'journal' | 'peers'>,
+    private readonly agent: Pick<AgentContext, 'remoteTrees' | 'journal' | 'peers'>,
     private readonly plan: MigrationPlan,
     private readonly options: Pick<MigrationOptions, 'force' | 'needsPermission'> = {},
   ) {
@@ -115,8 +113,6 @@ export class RunningTreeSource implements MigrationSource {
     const unsafePoint = this.options.force === true ? undefined : unsafePointOf(description);
     if (unsafePoint !== undefined) throw new RefusalError(unsafePoint);
     this.owner = { user: description.user, isRoot: description.isRoot };
-    if (description.user !== null && !peers.isTrusted(this.plan.target))
-      this.isUserListed = await isUserListed(this.agent.config.untrusted.users, description.user.uid);
     return description;
   }
 
@@ -133,17 +129,14 @@ export class RunningTreeSource implements MigrationSource {
     const { before, after } = this.plan;
     const request = { tree: before, target, generation: after.generation, mode, data, files, homeNetwork };
     const { force = false, needsPermission = false } = this.options;
-    const owner = { ...this.owner, isUserListed: this.isUserListed };
-    const reply = unwrapReply(
+    return unwrapReply(
       await this.agent.peers.call(
         this.node,
         'Dump',
-        { ...request, ...owner, force, needsPermission, isSuspension },
+        { ...request, ...this.owner, force, needsPermission, isSuspension },
         DUMP_TIMEOUT_MS,
       ),
     );
-    if (!this.agent.peers.isTrusted(this.node)) assertFewProcesses(before.pid, reply.processes);
-    return reply;
   }
 
   // A source that does not answer cannot veto the commit, because the target may have the only copy of the tree.

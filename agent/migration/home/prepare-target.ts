@@ -7,36 +7,27 @@ import type {
   PrepareRequest,
   Refusal,
   SandboxRef,
-  TreeDescription,
   TreeDescription__Output,
 } from '../../../proto';
 import { containsJob } from '../../../proto/capability-cgroup';
 import { cannotMigrate, decodeRefusal, refusal, RefusalError, withContext } from '../../../proto/errors';
-import { whyTooLargeIfRestricted } from '../../cluster/rpc/gate';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import { unwrapReply } from '../../cluster/rpc/peer-client';
 import { reportedGroupNames } from '../../platform/linux/user-names';
 import { diskFullReason } from '../../platform/daemon/private-directory';
-import type { NodeLocalResources, Taint } from '../../platform/daemon/record-store';
+import type { NodeLocalResources } from '../../platform/daemon/record-store';
 import { userNameOf } from '../../platform/linux/visiting-users';
-import { isUserListed, isUserListedNow } from '../../platform/linux/account-names';
-import { lookUpAccount, whyAccountRefused } from '../../platform/native/account-check';
+import { whyAccountRefused } from '../../platform/native/account-check';
 import { describeSocket } from '../../platform/linux/sockets';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
-import { verifyForeignFiles } from '../preflight/export-evidence';
-import type { UsedFile } from '../sandbox/exported-paths';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { isNodeLocal } from '../sandbox/run-paths';
-import { isForkedByGuest } from '../../cluster/rpc/process-claims';
-import { enclosingGuestOf } from '../trees/nested-trees';
-import { treeProcessesAtHome } from '../trees/processes-at-home';
-import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
 import type { AgentContext } from '../../context';
+import { workerTargetRefusal } from '../../cluster/rpc/worker-placement';
 
 const CONSIDER_TIMEOUT_MS = 5_000; // shorter than a client's timeout for the Destinations RPC
 
@@ -57,22 +48,9 @@ export interface PreparedTarget {
 export interface MigrationSubject extends NodeLocalResources {
   readonly pid: number;
   readonly user: FileUser | 'root';
-  /** From the home record. Undefined if the tree has never run on an untrusted node. */
-  readonly taint: Taint | undefined;
 }
 
-type HomeContext = Pick<
-  AgentContext,
-  | 'cgroups'
-  | 'config'
-  | 'files'
-  | 'fileServers'
-  | 'guests'
-  | 'nativeDirectory'
-  | 'peers'
-  | 'remoteTrees'
-  | 'table'
->;
+type HomeContext = Pick<AgentContext, 'config' | 'files' | 'fileServers' | 'nativeDirectory' | 'peers'>;
 
 /**
  * Calls Prepare on the target, and starts a homefs server if the target needs the home node's files.
@@ -93,11 +71,10 @@ export async function prepareTarget(
       refusal('node-out-of-disk', { node: `home node ${peers.self.name}`, shortage: capacityError }),
     );
   const sandbox = request.description?.sandbox ?? null;
-  await assertTrustRules(agent, target, subject, request);
+  assertWorkerRules(agent, target, subject);
   await assertHomeAccount(agent, target, subject, request);
-  const { nodeFiles, nodeNetwork, taint } = subject;
-  if (taint !== undefined || (!nodeFiles && sandbox === null))
-    return prepareWithFileServer(agent, target, subject, request);
+  const { nodeFiles, nodeNetwork } = subject;
+  if (!nodeFiles && sandbox === null) return prepareWithFileServer(agent, target, subject, request);
   const fullRequest =
     nodeFiles || sandbox === null
       ? request
@@ -160,191 +137,10 @@ async function assertHomeAccount(
   if (denial !== undefined) throw new RefusalError(denial);
 }
 
-// Rejects a placement that the rules for untrusted nodes and tainted trees forbid. Every migration, remote
-// exec and failover passes this check before the target learns anything about the tree.
-async function assertTrustRules(
-  agent: HomeContext,
-  target: ClusterNode,
-  subject: MigrationSubject,
-  { description, source = 0 }: PrepareRequest,
-): Promise<void> {
-  const { config, peers } = agent;
-  const { pid, user } = subject;
-  // A record from an earlier krg version has no taint, and hence no export list with which to confine the tree.
-  if (subject.taint === undefined && !peers.isTrusted(source))
-    throw new RefusalError(refusal('source-untrusted', { source: peers.name(source), node: target.name }));
-  const hasOptIn =
-    target.isUntrusted === true && (await isOptedIn(config.untrusted.users, subject, description));
-  const goesToUntrusted = target.isUntrusted === true && target.id !== peers.self.id;
-  const rejection =
-    untrustedTargetRefusal(
-      peers,
-      target,
-      user === 'root' ? { kind: 'root' } : { kind: 'user', pid, hasOptIn, mode: config.untrusted.mode },
-    ) ??
-    whyNotRestrictable(target, subject, description, goesToUntrusted) ??
-    (goesToUntrusted ? await whyNotDisclosable(agent, target, subject, description) : undefined);
+// Every migration, remote exec and failover passes this check.
+function assertWorkerRules({ peers }: HomeContext, target: ClusterNode, { user }: MigrationSubject): void {
+  const rejection = workerTargetRefusal(peers, target, user === 'root' ? 'root' : 'user');
   if (rejection !== undefined) throw new RefusalError(rejection);
-}
-
-// Applies the rules for a tree that is about to go to an untrusted node.
-async function whyNotDisclosable(
-  agent: HomeContext,
-  target: ClusterNode,
-  subject: MigrationSubject,
-  description: PrepareRequest['description'],
-): Promise<Refusal | undefined> {
-  return (
-    whyOriginForeign(agent, target, subject) ??
-    whyInputWithheld(agent.table, subject, description) ??
-    whyGroupForeign(agent, target, subject)
-  );
-}
-
-/**
- * Repeats the check of the opt-in just before a commit. The user or the administrator may have ended the opt-in
- * while an untrusted target delayed the migration or remote exec.
- *
- * @throws {RefusalError} if the target is untrusted and the opt-in has ended or `untrusted.mode` is now "off"
- */
-export function assertStillOptedIn(
-  { config, peers }: Pick<AgentContext, 'config' | 'peers'>,
-  target: ClusterNode,
-  { pid, user, taint }: Pick<MigrationSubject, 'pid' | 'user' | 'taint'>,
-  processes: NonNullable<TreeDescription['processes']>,
-): void {
-  if (target.isUntrusted !== true || target.id === peers.self.id) return;
-  const { choice } = taint ?? userSettingsOf(processes);
-  const { users, mode } = config.untrusted;
-  const hasOptIn = hasOptedIn(choice, user !== 'root' && isUserListedNow(users, user.uid));
-  const rejection = untrustedTargetRefusal(peers, target, { kind: 'user', pid, hasOptIn, mode });
-  if (rejection !== undefined) throw new RefusalError(rejection);
-}
-
-async function isOptedIn(
-  listedUsers: readonly string[],
-  { user, taint }: MigrationSubject,
-  description: PrepareRequest['description'],
-): Promise<boolean> {
-  const { choice } = taint ?? userSettingsOf(description?.processes ?? []);
-  return choice === 'undecided'
-    ? user !== 'root' && isUserListed(listedUsers, user.uid)
-    : choice === 'opted-in';
-}
-
-// Applies the rules for a tree that is tainted, or is about to be.
-function whyNotRestrictable(
-  target: ClusterNode,
-  subject: MigrationSubject,
-  description: PrepareRequest['description'],
-  goesToUntrusted: boolean,
-): Refusal | undefined {
-  if (subject.taint === undefined && !goesToUntrusted) return undefined;
-  return (
-    whyNotConfinable(target, subject, description) ??
-    whyStillConnected(target, subject, description) ??
-    (goesToUntrusted ? whyTooLargeToReturn(target, description) : undefined)
-  );
-}
-
-// Returns why a tree that is tainted, or is about to be, cannot have a restricted sandbox. A tree with
-// `sandbox` uses the files of another home node, which has not agreed to export its files.
-function whyNotConfinable(
-  { name: node }: ClusterNode,
-  { nodeFiles, taint }: MigrationSubject,
-  description: PrepareRequest['description'],
-): Refusal | undefined {
-  const { sandbox = null, terminals } = description ?? {};
-  if (sandbox !== null) return refusal('foreign-files-on-untrusted-node', { node });
-  if (nodeFiles && taint !== undefined) return refusal('tainted-node-files', { node });
-  return (terminals?.internal?.length ?? 0) > 0 ? refusal('tainted-own-terminal') : undefined;
-}
-
-// A tainted tree has passed this check before, and must stay free to leave the untrusted node.
-function whyStillConnected(
-  { name: node }: ClusterNode,
-  { taint }: MigrationSubject,
-  description: PrepareRequest['description'],
-): Refusal | undefined {
-  return taint === undefined ? localConnectionRefusal(description ?? {}, node) : undefined;
-}
-
-// A guest's or a task's child has this node as its home, but holds data and streams from the node where the program
-// started. Only that node's settings could permit an untrusted node, and that node would not record the taint.
-function whyOriginForeign(
-  agent: HomeContext,
-  { name: node }: Pick<ClusterNode, 'name'>,
-  { pid, taint }: Pick<MigrationSubject, 'pid' | 'taint'>,
-): Refusal | undefined {
-  if (taint !== undefined) return undefined;
-  const [root] = treeProcessesAtHome(agent, pid);
-  if (root !== undefined && agent.cgroups.isInTask(root.outerPid))
-    return refusal('task-on-untrusted-node', { node });
-  if (!isForkedByGuest(pid)) return undefined;
-  const ancestor = root && enclosingGuestOf(agent, root)?.record;
-  // A program that has returned home is a guest here too.
-  return ancestor?.home === agent.peers.self.id && !isForkedByGuest(ancestor.pid)
-    ? whyOriginForeign(agent, { name: node }, { pid: ancestor.pid, taint })
-    : refusal('guest-child-on-untrusted-node', { node, pid });
-}
-
-// A user may signal and opt in a process with a group that the user lacks, but may not trace that process. On the
-// user's own untrusted node, the user would get the process's memory and the group's files.
-async function whyGroupForeign(
-  { nativeDirectory }: HomeContext,
-  { name: node }: ClusterNode,
-  { user, taint }: MigrationSubject,
-): Promise<Refusal | undefined> {
-  if (user === 'root' || taint !== undefined) return undefined;
-  const { name, memberships } = await lookUpAccount(nativeDirectory, user.uid);
-  // A user without an account gets no exports, and so is refused later.
-  return name === undefined || memberships.has(user.gid)
-    ? undefined
-    : refusal('foreign-group-on-untrusted-node', { node, gid: user.gid, name });
-}
-
-// A tainted tree's deputy reads only its controlling terminal, so a read from another terminal would wait forever.
-function whyInputWithheld(
-  table: HomeContext['table'],
-  { pid, taint }: MigrationSubject,
-  description: PrepareRequest['description'],
-): Refusal | undefined {
-  const readsTerminal = description?.channels?.some(({ kind, fd }) => kind === 'tty' && fd === 0) === true;
-  return readsTerminal && taint === undefined && table.byPid(pid)?.stat.ttyNr === 0
-    ? refusal('tainted-foreign-terminal')
-    : undefined;
-}
-
-// The untrusted node must describe the tree before the tree can leave, within the limits for its messages.
-function whyTooLargeToReturn(
-  { name: node }: ClusterNode,
-  description: PrepareRequest['description'],
-): Refusal | undefined {
-  const cause = whyTooLargeIfRestricted('/krg.Peer/Describe', {
-    description: { ...description, servedFiles: [] },
-  });
-  return cause === undefined ? undefined : refusal('too-large-for-untrusted-node', { node, cause });
-}
-
-// Supplies the exports of a tree's first restricted server. The krgrun of a remote exec only waits, and so keeps its
-// files. The source of a migration reports the files later, after the freeze.
-async function arrangeExports(
-  agent: HomeContext,
-  server: BorrowedServer,
-  { pid, user, taint }: MigrationSubject,
-  { description, source = 0, program }: PrepareRequest,
-): Promise<void> {
-  if (server.treeId === undefined || taint !== undefined) return;
-  const { fileServers, files, peers } = agent;
-  const { servedFiles = [], tree } = (description ?? {}) as Partial<TreeDescription__Output>;
-  const verify = async (reported: readonly FileIdentity__Output[]): Promise<readonly UsedFile[]> =>
-    source === peers.self.id ? reported : verifyForeignFiles(files, user, reported);
-  if (program !== undefined) return server.exportFiles(servedFiles);
-  fileServers.assertExportable(await verify(servedFiles)); // spares the tree a freeze
-  fileServers.pendingExports.expect(pid, {
-    migrationId: tree?.migrationId ?? 0,
-    grant: async (reported) => server.exportFiles(await verify(reported)),
-  });
 }
 
 async function prepareWithFileServer(
@@ -354,7 +150,7 @@ async function prepareWithFileServer(
   request: PrepareRequest,
 ): Promise<PreparedTarget> {
   const { fileServers, peers } = agent;
-  const { user, taint } = subject;
+  const { user } = subject;
   const isJob = containsJob(request.description ?? {});
   const borrower = {
     ...subject,
@@ -365,18 +161,12 @@ async function prepareWithFileServer(
   const described = await fileServers.describe();
   const callPrepare = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {
     const { token = '', hasNetwork = false } = server ?? {};
-    const offered = { ...request, files: { ...described, token, hasNetwork, confined: taint !== undefined } };
+    const offered = { ...request, files: { ...described, token, hasNetwork } };
     return unwrapReply(await peers.call(target.id, 'Prepare', offered, PREPARE_TIMEOUT_MS));
   };
   const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);
   const isServed = target.id !== peers.self.id && unservedRefusal === undefined;
-  // The export list comes from the server, so a tree that is or becomes tainted always gets a server.
-  const isRestricted = taint !== undefined || (isServed && target.isUntrusted === true);
-  let files = isRestricted
-    ? await fileServers.open(borrower)
-    : isServed
-      ? await fileServers.find(borrower)
-      : undefined;
+  let files = isServed ? await fileServers.find(borrower) : undefined;
   if (files === undefined) {
     const reply = await callPrepare();
     if (!reply.needsHomeFiles) return { reply, files };
@@ -384,8 +174,7 @@ async function prepareWithFileServer(
     files = await fileServers.open(borrower);
   }
   try {
-    await arrangeExports(agent, files, subject, request);
-    await assertFilesOpenable(agent, user, request, files.hidden, files.treeId !== undefined);
+    await assertFilesOpenable(agent, user, request, files.hidden);
     return { reply: await callPrepare(files), files };
   } catch (error) {
     files.release();
@@ -407,16 +196,12 @@ export async function considerTarget(
   request: PrepareRequest,
 ): Promise<TargetServices> {
   const { config, fileServers, peers } = agent;
-  const { user, nodeFiles, nodeNetwork, taint } = subject;
-  await assertTrustRules(agent, target, subject, request);
+  const { user, nodeFiles, nodeNetwork } = subject;
+  assertWorkerRules(agent, target, subject);
   await assertHomeAccount(agent, target, subject, request);
   const files = nodeFiles
     ? null
-    : {
-        ...(await fileServers.describe()),
-        home: request.description?.sandbox?.home,
-        confined: taint !== undefined,
-      };
+    : { ...(await fileServers.describe()), home: request.description?.sandbox?.home };
   const reply = unwrapReply(
     await peers.call(
       target.id,
@@ -429,16 +214,10 @@ export async function considerTarget(
   const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);
   if (unservedRefusal !== undefined) throw new RefusalError(unservedRefusal);
   if (request.description?.sandbox === null)
-    await assertFilesOpenable(
-      agent,
-      user,
-      request,
-      await fileServers.hidden(user),
-      target.isUntrusted === true || taint !== undefined,
-    );
+    await assertFilesOpenable(agent, user, request, await fileServers.hidden(user));
   return {
     files: { shared: [] },
-    homeNetwork: config.sandbox.network && (!nodeNetwork || taint !== undefined),
+    homeNetwork: config.sandbox.network && !nodeNetwork,
   };
 }
 
@@ -465,17 +244,9 @@ export function assertTargetServices(
       : // The real sockets stay on the home node, and only the network proxy can reach them.
         socket !== undefined && !homeNetwork
         ? refusal('home-network-unavailable', { socket: describeSocket(socket), node: name })
-        : portRefusal(target, sockets);
+        : undefined;
   if (reason === undefined) return;
   throw new RefusalError(cannotMigrate(tree?.pid ?? 0, processes[0]?.comm ?? '', reason));
-}
-
-// The network proxy holds no port for an untrusted node, because clients trust the home node's ports.
-function portRefusal(target: ClusterNode, sockets: TreeDescription__Output['sockets']): Refusal | undefined {
-  const port = sockets.find(({ remote, state }) => remote === '' && state === '');
-  return target.isUntrusted === true && port !== undefined
-    ? refusal('port-on-untrusted-node', { socket: describeSocket(port), node: target.name })
-    : undefined;
 }
 
 // Handles a process that was forked inside a sandbox. Such a process must keep the files of the sandbox's
@@ -522,19 +293,17 @@ function whyRootFilesNotServed(
 // streams instead, but any other use prevents the migration. Hidden paths and most of the home node's /run are not
 // served at all.
 async function assertFilesOpenable(
-  { files, peers }: Pick<AgentContext, 'files' | 'peers'>,
+  { files }: Pick<AgentContext, 'files'>,
   user: FileUser | 'root',
-  { description, source = 0 }: PrepareRequest,
+  { description }: PrepareRequest,
   hidden: readonly string[],
-  isRestricted: boolean,
 ): Promise<void> {
   const wanted = (description?.files ?? []) as FileIdentity__Output[];
   const isHidden = ({ path }: FileIdentity__Output): boolean =>
     hidden.some((hiddenPath) => `${path}/`.startsWith(`${hiddenPath}/`));
   const hiddenFile = wanted.find(isHidden);
-  const nodeLocalFile = wanted.find(({ path }) => isNodeLocal(path, isRestricted));
-  // Root looks up no path that an untrusted node has named.
-  const openFiles = peers.isTrusted(source) ? wanted.filter((file) => !canBeRelayed(file, description)) : [];
+  const nodeLocalFile = wanted.find(({ path }) => isNodeLocal(path));
+  const openFiles = wanted.filter((file) => !canBeRelayed(file, description));
   const restrictedFile = await findRestrictedFile(files, user, openFiles);
   const cause =
     (hiddenFile && refusal('file-hidden', { file: describeFile(hiddenFile) })) ??

@@ -32,7 +32,7 @@ export async function rollBackFiles(
   return undefined;
 }
 
-// The path is quoted, because an untrusted node may have chosen the name.
+// The path is quoted, because a file name can contain control characters.
 function describeObstacle({ outcome, path }: RollbackResult): string {
   if (outcome === 'LOG_INCOMPLETE') return 'the undo log lacks some of the changes';
   return `${JSON.stringify(path)} ${outcome === 'CONFLICT' ? 'may hold the work of another process' : 'cannot be written'}`;

@@ -48,13 +48,7 @@ export class SuspendedSource implements MigrationSource {
   }
 
   async describe(): Promise<TreeDescription__Output> {
-    const { before, target } = this.plan;
-    const { peers } = this.agent;
-    // The opt-in in the images does not count, because the user cannot withdraw it during the suspension.
-    if (!peers.isTrusted(target))
-      throw new RefusalError(
-        refusal('suspended-needs-trusted-node', { pid: before.pid, node: peers.name(target) }),
-      );
+    const { before } = this.plan;
     const { directory, sinceUptimeMs } = this.suspension;
     const stored = readStoredManifest(directory);
     // The tree's clocks advance during a suspension, like those of a stopped process.

@@ -20,16 +20,15 @@ import type {
 } from '../../platform/daemon/record-store';
 import { msBefore, StepTimer } from '../../platform/daemon/step-timer';
 import { mappedFileLockerReason } from '../preflight/shared-resources';
-import { checkUserRestrictions } from '../preflight/node-affinity';
+import { checkAffinity } from '../preflight/node-affinity';
 import type { RemoteTree } from '../trees/remote-tree';
-import { taintAfterPlacement, usesHomeFilesDirectly, withHomeSettings } from '../trees/taint';
 import type { AgentContext } from '../../context';
 import type { MigrationResult } from '../trees/migration-metrics';
 import { awaitClosedWriters } from '../sandbox/closed-writers';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { settlesWithin } from '../../platform/daemon/bounded-wait';
-import { assertStillOptedIn, assertTargetServices, awaitCurrentFiles, prepareTarget } from './prepare-target';
+import { assertTargetServices, awaitCurrentFiles, prepareTarget } from './prepare-target';
 import type { MigrationSource } from './migration-source';
 import { buildCommitRecord } from './commit-record';
 import { TwoPhaseCommit, type Vote, type Participant, type Transaction } from './two-phase-commit';
@@ -158,18 +157,15 @@ export class TreeMigration {
   }
 
   private async describe(): Promise<void> {
-    // The home record alone decides for a tainted tree, so the source need not be asked.
-    this.assertUserRestrictions({ processes: [] });
+    const { taint, comm = '' } = this.previousRecord ?? {};
+    if (taint !== undefined)
+      throw new RefusalError(refusal('process-tainted', { pid: this.pid, comm, node: taint.node }));
     const description = await this.source.describe();
     this.stepTimer.end('describe', this.source.node);
     assertTreeOwner(this.request.actor, this.pid, userOf(description));
     await this.agent.failpoints.trigger('home-described');
-    this.assertUserRestrictions(description);
-    const taint = this.record?.taint;
-    this.description =
-      taint === undefined
-        ? description
-        : withHomeSettings({ ...description, tree: this.plan.before, sandbox: null }, taint);
+    this.assertAffinity(description);
+    this.description = description;
   }
 
   // Prepares the target, while the source prepares for the dump. The reply contains the endpoint at which the
@@ -183,12 +179,7 @@ export class TreeMigration {
       limitRunnable: this.request.limitRunnable,
       source: this.source.node,
     };
-    const subject = {
-      pid: this.pid,
-      user: userOf(description),
-      ...this.nodeOptions,
-      taint: this.record?.taint,
-    };
+    const subject = { pid: this.pid, user: userOf(description), ...this.nodeOptions };
     const preparing = prepareTarget(this.agent, this.target, subject, request);
     this.source.expectDump();
     const { reply, files: fileServer } = await preparing;
@@ -200,9 +191,7 @@ export class TreeMigration {
 
   // No undo log covers a job at home, so the job must not depend on the source once the job runs there.
   private withoutUnsafePostcopy(reply: PrepareReply__Output): PrepareReply__Output {
-    const isJobReturning =
-      this.checkpoint?.survives === true &&
-      usesHomeFilesDirectly(this.agent.peers, this.target.id, this.record);
+    const isJobReturning = this.checkpoint?.survives === true && this.isReturningHome;
     if (!isJobReturning || reply.data === null) return reply;
     const noPostcopyReason = 'a job resumes on its home node only when all of its memory has arrived';
     return { ...reply, data: { ...reply.data, noPostcopyReason } };
@@ -217,20 +206,18 @@ export class TreeMigration {
     this.dumped = await this.source.dump(this.target.id, this.prepared, this.request.mode);
     this.stepTimer.addRemoteSteps(this.dumped.steps);
     await failpoints.trigger('home-dumped');
-    this.assertUserRestrictions(this.dumped); // The tree's allowed nodes may have changed since Describe.
+    this.assertAffinity(this.dumped); // The tree's allowed nodes may have changed since Describe.
   }
 
   // The tree's file locks, which the source has handed over to the target's homefs server.
   private locks(): Participant {
-    const { homeLocks, peers } = this.agent;
+    const { homeLocks } = this.agent;
     return {
       name: 'file locks',
       commit: async () => {
         homeLocks.settle(this.pid, true);
-        // A tree that has returned home holds its locks again, so its former server releases them. A tainted
-        // tree has a server even at home, and its locks have passed to that server.
-        const usesOwnFiles = usesHomeFilesDirectly(peers, this.target.id, this.record);
-        if (this.previousRecord?.fileServer === undefined || !usesOwnFiles) return;
+        // A tree that has returned home holds its locks again, so its former server releases them.
+        if (this.previousRecord?.fileServer === undefined || !this.isReturningHome) return;
         const pids = this.dumped.processes.map(({ pid }) => pid);
         await homeLocks.release(this.previousRecord.fileServer, pids);
       },
@@ -318,9 +305,7 @@ export class TreeMigration {
       name: 'processes',
       check: () => {
         this.assertStillAliveAtHome();
-        this.assertUserRestrictions(this.dumped);
-        const subject = { pid: this.pid, user: userOf(this.description), taint: this.record?.taint };
-        assertStillOptedIn(this.agent, this.target, subject, this.dumped.processes);
+        this.assertAffinity(this.dumped);
       },
     };
   }
@@ -347,8 +332,8 @@ export class TreeMigration {
   // Waits until the source's file server has closed the files that a returning tree has written. A tree that stays
   // on homefs needs no such wait, because `execve` there waits briefly for a file's last writer.
   private async awaitFormerServer(): Promise<void> {
-    const { fileServers, peers } = this.agent;
-    if (!usesHomeFilesDirectly(peers, this.target.id, this.record)) return;
+    const { fileServers } = this.agent;
+    if (!this.isReturningHome) return;
     const server = await fileServers.findServer(({ number }) => number === this.previousRecord?.fileServer);
     if (server !== undefined) await awaitClosedWriters(server.link, this.pid);
   }
@@ -407,27 +392,19 @@ export class TreeMigration {
       savepoints: this.savepoints,
       checkpoint: this.checkpoint,
     };
-    const { limits = null, ppid = 0 } = this.previousRecord ?? {};
-    const tree = this.agent.peers.isTrusted(this.source.node) ? dumped : { ...dumped, limits, ppid };
     const record = buildCommitRecord(
       this.agent,
       this.plan,
-      { ...tree, outerPids: this.originals.outerPids(this.pid) },
+      { ...dumped, outerPids: this.originals.outerPids(this.pid) },
       this.previousRecord,
       this.nodeOptions,
       fileServer,
       streams,
     );
-    const taint = taintAfterPlacement(this.record?.taint, this.target, dumped.processes, this.fileServer);
     const privileges = { owner: ownerOf(description), hardLimits: description.hardLimits };
     this.committedTree = this.agent.remoteTrees.commitMigration(
       this.plan,
-      {
-        ...record,
-        ...privileges,
-        filesHome: this.filesHome(),
-        ...(taint === undefined ? {} : { taint }),
-      },
+      { ...record, ...privileges, filesHome: this.filesHome() },
       this.originals.deputyAttributes(this.pid),
     );
   }
@@ -437,15 +414,12 @@ export class TreeMigration {
     return this.agent.departureImages.checkpointOf(this.plan.before) ?? this.previousRecord?.checkpoint;
   }
 
-  // The current home record. Unlike `previousRecord`, it has the changes made during this migration.
-  private get record(): HomeRecord | undefined {
-    return this.agent.remoteTrees.get(this.pid)?.record ?? this.previousRecord;
+  private get isReturningHome(): boolean {
+    return this.target.id === this.agent.peers.self.id;
   }
 
-  private assertUserRestrictions(tree: Pick<TreeDescription__Output, 'processes'>): void {
-    const refusal = checkUserRestrictions(this.record, tree, this.target, (node) =>
-      this.agent.peers.name(node),
-    );
+  private assertAffinity(tree: Pick<TreeDescription__Output, 'processes'>): void {
+    const refusal = checkAffinity(tree, this.target, (node) => this.agent.peers.name(node));
     if (refusal !== undefined) throw new RefusalError(refusal);
   }
 }

@@ -127,8 +127,7 @@ export class TreeSuspension {
   }
 
   private async describe(): Promise<void> {
-    const { taint, nodeFiles } = this.previousRecord ?? {};
-    this.refuseIf(taint !== undefined, 'the process has run on an untrusted node');
+    const { nodeFiles } = this.previousRecord ?? {};
     this.description = await this.source.describe();
     const { sandbox, sockets, lockObstacle } = this.description;
     this.refuseIf(nodeFiles === true || sandbox !== null, "the process does not use its home node's files");

@@ -9,7 +9,6 @@ import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { readMounts, rootOf, type Mount } from '../../platform/linux/proc/proc';
-import { isMountTableCached } from '../../platform/linux/proc/read-text';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { networkFsIdentity } from '../sandbox/shared-mounts';
@@ -37,23 +36,17 @@ export type FileLookup = (
 ) => Promise<(FoundFile | undefined)[]>;
 
 /** The kernel's boot ID and the mount table, which together identify a file system. */
-export interface MountView {
+interface MountView {
   readonly kernel: string;
   readonly mounts: ReadonlyMap<number, Mount>;
-  /** If set, `mounts` does not prove that a file belongs to the namespace. */
-  readonly isCached: boolean;
 }
 
 /** Reads the mount table of the process `reference`. */
-export async function readMountView(
+async function readMountView(
   files: Pick<UserFiles, 'kernel'>,
   reference: number | 'self',
 ): Promise<MountView> {
-  return {
-    kernel: await files.kernel(),
-    mounts: readMounts(reference),
-    isCached: isMountTableCached(reference),
-  };
+  return { kernel: await files.kernel(), mounts: readMounts(reference) };
 }
 
 /**
@@ -115,7 +108,7 @@ type ForeignMapping = Pick<TreeFile, 'path' | 'use'> & { readonly stat: FoundFil
 // Any user can give a file any path in another mount namespace, and pass the file to the tree. Only the device proves
 // that the path leads to the mapped file, because a user's FUSE server can report any other attribute. A library on a
 // nested overlay has another device than its path, so the tree may migrate with such a read-only mapping of a
-// world-readable file. No file of another namespace is exported to an untrusted node (export-evidence.ts).
+// world-readable file.
 async function verifyMappedPaths(
   files: Pick<UserFiles, 'find'>,
   reference: number | 'self',
@@ -329,7 +322,7 @@ function isSame(file: FileIdentity__Output, stat: FoundFile, mountView: MountVie
  * the same, even with equal device numbers, because machines are often cloned. Nodes that run on one kernel
  * do share their devices.
  */
-export function fileSystemOf({ mountId, dev }: FoundFile, { mounts, kernel }: MountView): string {
+function fileSystemOf({ mountId, dev }: FoundFile, { mounts, kernel }: MountView): string {
   const mount = mounts.get(mountId);
   return (mount && networkFsIdentity(mount)) ?? `${kernel} ${dev}`;
 }

@@ -5,8 +5,6 @@ import { decodeSets } from '../../../proto/capability-cgroup';
 import { ANYWHERE, mayRunOn, formatNodeSets } from '../../../proto/node-sets';
 import { refusal } from '../../../proto/errors';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import type { HomeRecord } from '../../platform/daemon/record-store';
-import { withHomeSettings } from '../trees/taint';
 
 interface DescribedTree {
   readonly processes: readonly Pick<
@@ -39,21 +37,4 @@ export function checkAffinity(
     });
   }
   return undefined;
-}
-
-/**
- * Like `checkAffinity`, but for a tainted tree only the home record counts, whatever `tree` reports. The home
- * node then also enforces the user's lock, which a trusted source node checks itself.
- */
-export function checkUserRestrictions(
-  record: Pick<HomeRecord, 'pid' | 'comm' | 'node' | 'taint'> | undefined,
-  tree: DescribedTree,
-  node: Pick<ClusterNode, 'id' | 'name'>,
-  nodeName: NodeNameLookup,
-): Refusal | undefined {
-  if (record?.taint === undefined) return checkAffinity(tree, node, nodeName);
-  const { pid, comm, taint } = record;
-  if (taint.locked && node.id !== record.node) return refusal('locked-by-user', { pid });
-  const root = { pid, comm, capabilities: '', ppid: 0, args: [], uid: 0, userName: '' };
-  return checkAffinity(withHomeSettings({ processes: [root] }, taint), node, nodeName);
 }

@@ -42,22 +42,10 @@ export async function ipcReason(
   const nodeNamespace = readProcLink(reference, 'ns/ipc');
   const [namespace = nodeNamespace] = namespaces;
   if (namespaces.size > 1) return refusal('mixed-ipc-namespaces');
-  if (reference !== 'self' && namespace === nodeNamespace && namespace !== readProcLink('self', 'ns/ipc'))
-    return sandboxIpcReason(files, reference);
   if (namespace === nodeNamespace) return nodeIpcReason(tree) ?? (await semaphoreReason(files, tree));
   return tree.user === 'root'
     ? sharedNamespaceReason(tree, namespace, table)
     : refusal('ipc-namespace-needs-root');
-}
-
-// The sandbox of a tainted tree has its own IPC namespace, which stays behind. Only that tree can have created the
-// objects there.
-async function sandboxIpcReason(
-  files: Pick<UserFiles, 'run'>,
-  outerPid: number,
-): Promise<Refusal | undefined> {
-  const [object] = decodeReplies('IpcObject', await files.run('ipc-objects', { outerPid }));
-  return object && refusal('sandbox-has-ipc', { object: object.description });
 }
 
 function nodeIpcReason({ processes, maps }: TreeIpc): Refusal | undefined {

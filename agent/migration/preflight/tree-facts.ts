@@ -80,7 +80,6 @@ import { findRestrictedFiles, findRenamedStreams, unreadableDirectoryReason } fr
 import { terminalsReason, describeTerminals } from './tree-terminals';
 import { findOutputFiles, sharedResourceReason, type TreeResources } from './shared-resources';
 import { overlayReason } from './overlays';
-import { findUnprovenDeletedFile } from './export-evidence';
 import { checkGhosts } from './unlinked-files';
 import { describeUnnamedObject } from './unnamed-objects';
 import { coreDumpReason } from './zombie-children';
@@ -137,8 +136,6 @@ export interface TreeFacts {
   readonly brokenConnections: readonly ProcessFd[];
   /** Set if the tree has yet to link a file from O_TMPFILE, which is no safe point at home. */
   readonly pendingLink?: Refusal | undefined;
-  /** A deleted file that keeps the tree from an untrusted node; see `findUnprovenDeletedFile`. */
-  readonly unprovenDeletedFile?: string | undefined;
   /** The highest open descriptor number in the tree. */
   readonly highestDescriptor: number;
   /** The credentials that all processes of the tree have. */
@@ -190,8 +187,6 @@ export interface PreflightContext {
   readonly isServed?: boolean;
   /** True if the tree will have the home node's network on the target. */
   readonly keepsNetwork?: boolean;
-  /** True if the tree is tainted, or its target is an untrusted node. */
-  readonly isTainted?: boolean;
   /**
    * True for a checkpoint, which leaves the tree on its node. A user's lock against migration is then
    * ignored.
@@ -426,7 +421,6 @@ async function gatherFacts(
     directoryPairs,
     brokenConnections: findBrokenConnections(descriptors, plan.channels),
     pendingLink: pendingLinkReason(migratingFds),
-    unprovenDeletedFile: findUnprovenDeletedFile(descriptors),
     highestDescriptor: descriptors.reduce((highest, { fd }) => Math.max(highest, fd.fd), 0),
     user,
     reason,
@@ -663,12 +657,11 @@ interface HomeSocketSet {
 
 // Finds the sockets that the tree keeps on any target through the network proxy. Each socket is listed once,
 // since any other holder must also belong to the tree. Netlink sockets are accepted too: they only query the
-// kernel about the network, which looks the same on every node. The seccomp filter of a tainted tree would keep
-// CRIU from restoring a netlink socket.
+// kernel about the network, which looks the same on every node.
 function findHomeSockets(
   [root]: readonly NodeProcess[],
   descriptors: readonly ProcessFd[],
-  { index, keepsNetwork, isInSandbox, isTainted }: PreflightContext,
+  { index, keepsNetwork, isInSandbox }: PreflightContext,
   services: readonly HomeSocket[],
 ): HomeSocketSet {
   const open = descriptors.filter(({ fd }) => isSocket(fd));
@@ -694,7 +687,7 @@ function findHomeSockets(
     ];
   });
   const netlink = [...socketsByInode.keys()].filter(
-    (inode) => isTainted !== true && descriptions.get(inode) === NETLINK_DESCRIPTION,
+    (inode) => descriptions.get(inode) === NETLINK_DESCRIPTION,
   );
   return {
     inodes: new Set([...[...found, ...services].map(({ inode }) => inode), ...netlink]),

@@ -10,7 +10,7 @@ const MAX_PROBE_BYTES = 128;
 export class DeadlockProbeRelay {
   private readonly links = new Map<NativeLink, { readonly uid: number; isCongested: boolean }>();
 
-  /** Includes a server until its link closes. A probe can fail a lock call, so add no restricted server. */
+  /** Includes a server until its link closes. */
   add(link: NativeLink, uid: number): void {
     const state = { uid, isCongested: false };
     this.links.set(link, state);

@@ -1,17 +1,17 @@
 // Manages the servers that give this node's migrated processes access to this node's files. Runs on the home
 // node. Trees with the same remote node, user and network option share a server, which consists of a
 // `krg-homefs home` process and, usually, a `krg-netproxy home` process for the network. The server's client
-// is a sandbox: the namespaces in which the guests (the migrated processes) run on the remote node. A job, a
-// tainted tree and a tree that goes to an untrusted node share no server.
+// is a sandbox: the namespaces in which the guests (the migrated processes) run on the remote node. A job
+// shares no server.
 //
 // A server stops some time after the last process has left its sandbox. Children that outlive the migrated
 // process count too.
 import { createHash, randomBytes } from 'node:crypto';
-import { constants, hostname } from 'node:os';
-import { basename, join } from 'node:path';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ok, type HomeFiles, type Result } from '../../../proto';
-import { refusal, RefusalError, refuse } from '../../../proto/errors';
+import { refuse } from '../../../proto/errors';
 import { isSameHolder, tenureOf } from '../../cluster/rpc/member-names';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Config } from '../../platform/config/config';
@@ -22,25 +22,17 @@ import {
   RecordStore,
   type HomeRecord,
   type FileServerSavepoint,
-  type Taint,
 } from '../../platform/daemon/record-store';
-import { globalAddresses, interfaceWith } from '../../platform/linux/local-addresses';
+import { globalAddresses } from '../../platform/linux/local-addresses';
 import { attempt, readMounts } from '../../platform/linux/proc/proc';
-import {
-  hasGroup,
-  identifyProcesses,
-  isDying,
-  type StartedProcess,
-} from '../../platform/linux/proc/process-ref';
-import { sendSignals } from '../../platform/native/procctl';
+import { identifyProcesses, isDying, type StartedProcess } from '../../platform/linux/proc/process-ref';
 import type { FileUser } from '../../platform/linux/proc/credentials';
-import { homeDirectory, userNames } from '../../platform/linux/user-names';
+import { homeDirectory } from '../../platform/linux/user-names';
 import { userNameOf } from '../../platform/linux/visiting-users';
 import { endpointDirectory } from '../../platform/native/dispatcher';
 import {
   decodeControl,
   encodeControl,
-  type ExportRequest,
   type Rollback,
   type RollbackResult,
   type Transport,
@@ -51,40 +43,20 @@ import { FRAME, type Frame } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
 import { DeadlockProbeRelay } from './deadlock-probes';
-import {
-  stopEndpoint,
-  findEndpoint,
-  startEndpoint,
-  PREPARE_TIMEOUT_MS,
-  type EndpointContext,
-} from './endpoint';
-import { addExports } from './export-command';
-import { prepareServerCgroup } from './server-caches';
-import {
-  assertOpenFilesRevealed,
-  createExportCheck,
-  mergeExports,
-  requestedExports,
-  type ExportedPath,
-  type UsedFile,
-} from './exported-paths';
+import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './endpoint';
 import { MAX_TIMER_MS, settlesWithin } from '../../platform/daemon/bounded-wait';
 import { ServerBarrier, type Barrier } from './file-barrier';
-import { PendingExports } from './pending-exports';
-import { resolverPaths, servedRunPaths } from './run-paths';
+import { servedRunPaths } from './run-paths';
 import { visibleMounts } from './shared-mounts';
 import { rollBackFromDisk, ROLLBACK_TIMEOUT_MS, UndoLogs } from './undo-logs';
 
 const TOKEN_BYTES = 32;
-const TREE_ID_BYTES = 16;
 const RPC_TIMEOUT_MS = 2000;
 // Keeps a server alive until the caller of shareWithNode() has contacted the target node, which then reports
 // the sandbox as used.
 const SHARE_GRACE_MS = 5000;
 // Limits a barrier that precedes a call to the remote node, so that the call still reports a dead node promptly.
 const BRIEF_BARRIER_MS = 1000;
-const EXIT_GRACE_MS = 3000; // above SHUTDOWN_TIMEOUT_S of native/homefs/home/server.c
-const KILL_TIMEOUT_MS = 30_000;
 const STARTUP_GRACE_MS = 1000; // time for a new sandbox's first process to start
 
 interface FileServerRecord {
@@ -106,16 +78,6 @@ interface FileServerRecord {
    * only the mounts that propagate, and the sandbox's shared mounts are fixed.
    */
   readonly mounts: string;
-  /**
-   * Set only for a restricted server: one for an untrusted node, where other people may have root, or for a
-   * tainted tree. The server then serves only these files, and its network proxy reaches only
-   * other machines.
-   */
-  readonly exportedPaths?: readonly ExportedPath[];
-  /** The PID of the tree that has this restricted server to itself. */
-  readonly confinedTree?: number;
-  /** Set only for a restricted server; see `Taint.treeId`. */
-  readonly treeId?: string;
   /** The PID of the job that has this server to itself, so that fencing the job harms no other tree. */
   readonly jobPid?: number;
   /** The PID of the job that has this server to itself, because the job's sandbox contains the job's GPUs. */
@@ -127,13 +89,7 @@ interface FileServerRecord {
 }
 
 /** Guests with equal keys share a server, and therefore a sandbox. */
-type ServerKey = Pick<
-  FileServerRecord,
-  'target' | 'tenure' | 'user' | 'nodeNetwork' | 'confinedTree' | 'treeId' | 'jobPid' | 'gpuPid'
-> & {
-  /** True if only the commit will taint the tree; see native/homefs/home/commit-gate.h. */
-  readonly awaitsCommit?: boolean;
-};
+type ServerKey = Pick<FileServerRecord, 'target' | 'tenure' | 'user' | 'nodeNetwork' | 'jobPid' | 'gpuPid'>;
 
 /** A server's record together with its runtime state. */
 export interface RunningServer extends FileServerRecord {
@@ -155,7 +111,6 @@ export interface RunningServer extends FileServerRecord {
   fencing?: Promise<unknown> | undefined;
   /** The latest savepoint that this agent knows the server to have. */
   lastSavepoint: number;
-  exportedPaths?: readonly ExportedPath[];
 }
 
 /** A process tree that is about to run on another node and needs a file server. */
@@ -166,7 +121,6 @@ export interface Borrower {
   readonly user: FileUser | 'root';
   /** True if the tree uses the target node's own network. */
   readonly nodeNetwork: boolean;
-  readonly taint: Taint | undefined;
   /** True if a process of the tree has the capability SURVIVE. */
   readonly isJob?: boolean;
   /** True if the target allocates GPUs to the tree. */
@@ -182,15 +136,6 @@ export interface BorrowedServer {
   readonly hasNetwork: boolean;
   readonly token: string;
   readonly hidden: readonly string[];
-  /** The exports that a restricted server has granted to the tree so far. */
-  readonly exportedPaths: Taint['exportedPaths'];
-  /**
-   * Exports the files of a tree that is not tainted yet, and waits until the target can open them.
-   *
-   * @throws {RefusalError} if a file must not be exported
-   */
-  exportFiles(files: readonly UsedFile[]): Promise<void>;
-  readonly treeId: Taint['treeId'];
   readonly barrier: Barrier;
   /** Call as soon as the migration has committed or failed. */
   release(): void;
@@ -210,7 +155,6 @@ export class FileServers {
   /** The server that each migrating tree will use on its target, by the tree's PID. */
   private readonly pendingByPid = new Map<number, RunningServer>();
   private readonly deadlockProbes = new DeadlockProbeRelay();
-  readonly pendingExports = new PendingExports();
   private readonly undoLogs: UndoLogs;
   private lastNumber = 0;
   private isClosing = false;
@@ -241,9 +185,7 @@ export class FileServers {
     this.lastNumber = Math.max(this.lastNumber, await this.undoLogs.adopt());
     for (const record of this.recordStore.readAll()) {
       this.lastNumber = Math.max(this.lastNumber, record.number);
-      if (record.confinedTree !== undefined) prepareServerCgroup(this.home.log);
       const link = await findEndpoint(this.home, 'homefs-home', idOf(record));
-      if (link !== undefined) this.reportCommit({ ...record, link });
       const network = record.hasNetwork
         ? await findEndpoint(this.home, 'netproxy-home', idOf(record))
         : undefined;
@@ -273,7 +215,7 @@ export class FileServers {
 
   /** Borrows the existing server for this tree. Returns undefined if there is none. */
   async find(borrower: Borrower): Promise<BorrowedServer | undefined> {
-    const serverKey = this.withTenure(this.serverKeyOf(borrower));
+    const serverKey = this.withTenure(serverKeyOf(borrower));
     await this.retireStale(serverKey);
     const found = this.servers.get(formatServerKey(serverKey));
     return found === undefined ? undefined : this.borrow(await found, borrower);
@@ -281,110 +223,23 @@ export class FileServers {
 
   /** Borrows the server for this tree, and starts one if necessary. Rejects if the server fails to start. */
   async open(borrower: Borrower): Promise<BorrowedServer> {
-    return this.borrow(await this.serverFor(this.serverKeyOf(borrower)), borrower);
+    return this.borrow(await this.serverFor(serverKeyOf(borrower)), borrower);
   }
 
-  private async borrow(server: RunningServer, { pid, user, taint }: Borrower): Promise<BorrowedServer> {
+  private async borrow(server: RunningServer, { pid, user }: Borrower): Promise<BorrowedServer> {
     // Without the directory, only the restore of a tree with deleted files fails.
-    if (server.exportedPaths === undefined) attempt(() => makeGhostDirectory(user));
+    attempt(() => makeGhostDirectory(user));
     const unpin = pin(server);
-    let exportedPaths = await this.exportPaths(server, [], taint?.exportedPaths).catch((error: unknown) => {
-      unpin();
-      throw error;
-    });
     // An earlier holder of the PID may have been fenced.
     server.link.send(FRAME.fenceTree, encodeControl('TreeFence', { pid, isFenced: false }));
     await settlesWithin(server.barrier.pass(), BRIEF_BARRIER_MS); // the target is about to open the tree's files
     this.pendingByPid.set(pid, server);
     const release = (): void => {
       this.pendingByPid.delete(pid);
-      this.pendingExports.cancel(pid);
-      this.reportCommit(server);
       unpin();
     };
-    const { number, hasNetwork, token, hidden, treeId } = server;
-    return {
-      number,
-      hasNetwork,
-      token,
-      hidden,
-      get exportedPaths() {
-        return exportedPaths;
-      },
-      exportFiles: async (files) => {
-        exportedPaths = await this.exportPaths(server, files, undefined);
-        assertOpenFilesRevealed(files, exportedPaths);
-        await settlesWithin(server.barrier.pass(), PREPARE_TIMEOUT_MS); // the target may have cached missing files
-      },
-      treeId,
-      barrier: server.barrier.pass,
-      release,
-    };
-  }
-
-  // Lets a restricted server change files, if a home record shows that a migration to the server has committed.
-  private reportCommit({ number, treeId, link }: Pick<RunningServer, 'number' | 'treeId' | 'link'>): void {
-    if (treeId !== undefined && this.remoteRecords().some(({ fileServer }) => fileServer === number))
-      link.send(FRAME.committed);
-  }
-
-  /** @throws {RefusalError} if `BorrowedServer.exportFiles` would refuse one of these files */
-  assertExportable(files: readonly UsedFile[]): void {
-    requestedExports(this.publicPaths(), files, undefined);
-  }
-
-  private publicPaths(): string[] {
-    return [...this.home.config.sandbox.public, ...resolverPaths()];
-  }
-
-  // Returns the exports that the tree has been granted.
-  private async exportPaths(
-    server: RunningServer,
-    files: readonly UsedFile[],
-    inherited: readonly ExportedPath[] | undefined,
-  ): Promise<readonly ExportedPath[]> {
-    const { link, number } = server;
-    if (server.exportedPaths === undefined) return [];
-    const wanted = requestedExports(this.publicPaths(), files, inherited);
-    const granted = await this.runExport(server, { wanted });
-    const merged = mergeExports(server.exportedPaths, granted);
-    if (merged.length === server.exportedPaths.length) return granted;
-    server.exportedPaths = merged;
-    const record = this.recordStore.get(number);
-    if (record !== undefined) this.recordStore.write(number, { ...record, exportedPaths: merged });
-    const acknowledged = link.expect([FRAME.exportPaths], RPC_TIMEOUT_MS);
-    link.send(FRAME.exportPaths);
-    await acknowledged;
-    return granted;
-  }
-
-  // A node that has been removed meanwhile must not get an unrestricted server.
-  private isUntrusted(node: number): boolean {
-    const target = this.home.peers.nodes.find(({ id }) => id === node);
-    return target === undefined || target.isUntrusted === true;
-  }
-
-  private async runExport(
-    { id, user }: RunningServer,
-    request: Pick<ExportRequest, 'treeId' | 'wanted'>,
-  ): Promise<readonly ExportedPath[]> {
-    return addExports(this.home.nativeDirectory, {
-      ...request,
-      locks: this.home.nativeSockets.address('homefs-locks', id),
-      user: parseUserArg(user),
-      home: request.wanted?.length === 0 ? undefined : await requireHomeDirectory(Number.parseInt(user)),
-    });
-  }
-
-  // A restricted server serves a single tree, so that no tree gains another tree's exports, and the exports
-  // end when the tree leaves or its migration fails. A tainted tree never uses the target's own network, where
-  // no filter applies.
-  private serverKeyOf({ pid, target, user, nodeNetwork, taint, isJob, hasGpus }: Borrower): ServerKey {
-    const key = { target, user: formatUserArg(user), nodeNetwork: nodeNetwork && taint === undefined };
-    if (taint === undefined && !this.isUntrusted(target))
-      return { ...key, ...(isJob === true && { jobPid: pid }), ...(hasGpus === true && { gpuPid: pid }) };
-    const treeId = taint?.treeId ?? randomBytes(TREE_ID_BYTES).toString('hex');
-    return { ...key, confinedTree: pid, treeId, awaitsCommit: taint === undefined };
+    const { number, hasNetwork, token, hidden } = server;
+    return { number, hasNetwork, token, hidden, barrier: server.barrier.pass, release };
   }
 
   /**
@@ -403,8 +258,8 @@ export class FileServers {
     if (sourceServer === undefined) return refuse('file-server-gone');
     if (sourceServer.user === formatUserArg('root') && !this.home.config.sandbox.allow_root)
       return refuse('root-files-withdrawn');
-    if (this.isUntrusted(target) || sourceServer.exportedPaths !== undefined)
-      return refuse('files-not-exported-to-untrusted');
+    if (!this.home.peers.nodes.some(({ id }) => id === target))
+      return refuse('unknown-node-argument', { node: String(target) });
     const home = this.home.peers.self.id;
     const files = { ...(await this.describe()), home };
     if (target === home) return ok({ files, userName: '' });
@@ -523,10 +378,9 @@ export class FileServers {
   }
 
   private startNetwork({
-    exportedPaths,
     token,
     user,
-  }: Pick<FileServerRecord, 'exportedPaths' | 'token' | 'user'>): ReturnType<typeof startEndpoint> {
+  }: Pick<FileServerRecord, 'token' | 'user'>): ReturnType<typeof startEndpoint> {
     const id = sandboxIdFromToken(token);
     const { nativeSockets } = this.home;
     return startEndpoint(this.home, 'netproxy-home', id, {
@@ -536,8 +390,7 @@ export class FileServers {
         ...this.listenSettings({ token, user }),
         sockets: nativeSockets.address('netproxy-sockets', id),
         fileBarrier: nativeSockets.address('homefs-barrier', id),
-        filterAddresses: exportedPaths !== undefined,
-        clusterDevice: exportedPaths && interfaceWith(this.home.peers.self.address),
+        filterAddresses: false,
       }),
     });
   }
@@ -561,33 +414,26 @@ export class FileServers {
   }
 
   private async start(key: ServerKey): Promise<RunningServer> {
-    const { target, tenure = 0, user, nodeNetwork, confinedTree, treeId, jobPid, gpuPid } = key;
-    const token = randomBytes(TOKEN_BYTES).toString('hex');
-    const isLimited = confinedTree !== undefined;
-    const hidden = await this.hiddenPathsFor(user, isLimited ? requireHomeDirectory : homeDirectory);
+    const { target, tenure = 0, user, nodeNetwork, jobPid, gpuPid } = key;
+    const hidden = await this.hiddenPathsFor(user);
     const record = {
-      ...{
-        number: this.allocateNumber(),
-        target,
-        tenure,
-        user,
-        nodeNetwork,
-        confinedTree,
-        treeId,
-        jobPid,
-        gpuPid,
-        mounts: mountTableDigest(),
-        token,
-        hidden,
-      },
+      number: this.allocateNumber(),
+      target,
+      tenure,
+      user,
+      nodeNetwork,
+      jobPid,
+      gpuPid,
+      mounts: mountTableDigest(),
+      token: randomBytes(TOKEN_BYTES).toString('hex'),
+      hidden,
       hasNetwork: this.home.config.sandbox.network && nodeNetwork !== true,
-      ...(isLimited ? { exportedPaths: [] } : {}),
     };
     // The record comes first, because no agent would ever stop a server that lacks a record.
     this.recordStore.write(record.number, record);
     let link: NativeLink | undefined;
     try {
-      const started = await this.startFiles(record, key.awaitsCommit);
+      const started = await this.startFiles(record);
       link = started.link;
       const [supervisor] = identifyProcesses([
         decodeControl('HomefsListening', started.payload).supervisorPid,
@@ -602,12 +448,8 @@ export class FileServers {
     }
   }
 
-  private async startFiles(
-    record: FileServerRecord,
-    awaitsCommit: boolean | undefined,
-  ): ReturnType<typeof startEndpoint> {
-    const { hidden, jobPid, treeId, user } = record;
-    const isLimited = record.confinedTree !== undefined;
+  private async startFiles(record: FileServerRecord): ReturnType<typeof startEndpoint> {
+    const { hidden, jobPid } = record;
     const id = idOf(record);
     const locks = this.home.nativeSockets.address('homefs-locks', id);
     return startEndpoint(this.home, 'homefs-home', id, {
@@ -618,12 +460,8 @@ export class FileServers {
         locks,
         barrier: this.home.nativeSockets.address('homefs-barrier', id),
         hiddenPaths: hidden,
-        exportsOnly: isLimited,
-        cgroup: isLimited ? prepareServerCgroup(this.home.log) : undefined,
+        exportsOnly: false,
         undoDirectory: jobPid === undefined ? undefined : await this.undoLogs.reserve(record.number),
-        treeId,
-        awaitsCommit,
-        userName: isLimited ? await loginName(Number.parseInt(user)) : undefined,
       }),
     });
   }
@@ -677,10 +515,7 @@ export class FileServers {
     server.isFenced = true;
     abandon(server);
     server.fencing = server.link.expect([FRAME.fence], ROLLBACK_TIMEOUT_MS);
-    server.fencing.catch(() => {
-      server.fencing = undefined;
-      if (!this.isClosing) enforceExit(this.home, server);
-    });
+    server.fencing.catch(() => (server.fencing = undefined));
     server.link.send(FRAME.fence);
     const record = this.recordStore.get(server.number);
     if (record !== undefined) this.recordStore.write(server.number, { ...record, isFenced: true });
@@ -710,25 +545,14 @@ export class FileServers {
     return decodeControl('RollbackResult', payload);
   }
 
-  /**
-   * Returns a predicate that reports whether a guest could have opened a path for writing through this
-   * server.
-   */
-  async createWriteCheck(number: number): Promise<(path: string) => boolean> {
-    const server = await this.findServer((item) => item.number === number);
-    if (server?.exportedPaths === undefined) return () => server !== undefined;
-    const temporaryFiles = await this.runExport(server, { wanted: [], treeId: server.treeId });
-    return createExportCheck([...server.exportedPaths, ...temporaryFiles]);
-  }
-
   /** Returns the configured paths (`sandbox.hidden`) that a new server hides from this user's guests. */
   hidden(user: FileUser | 'root'): Promise<string[]> {
     return this.hiddenPathsFor(formatUserArg(user));
   }
 
-  private async hiddenPathsFor(user: string, findHome = homeDirectory): Promise<string[]> {
+  private async hiddenPathsFor(user: string): Promise<string[]> {
     const { hidden } = this.home.config.sandbox;
-    const home = hidden.some(isInHome) ? await findHome(Number.parseInt(user)) : undefined;
+    const home = hidden.some(isInHome) ? await homeDirectory(Number.parseInt(user)) : undefined;
     return hidden.flatMap((path) =>
       !isInHome(path) ? path : home === undefined ? [] : join(home, path.slice(1)),
     );
@@ -757,11 +581,10 @@ export class FileServers {
       const { pid } = decodeControl('TreeSavepoint', payload);
       if (this.numberOf(pid) === server.number) this.onUndoLogFull(pid);
     });
-    if (server.exportedPaths === undefined) this.deadlockProbes.add(link, Number.parseInt(server.user));
+    this.deadlockProbes.add(link, Number.parseInt(server.user));
     const handleExit = (): void => {
       running.barrier.close();
       if (this.isClosing) return;
-      enforceExit(this.home, running);
       if (running.network !== undefined) stopEndpoint(running.network, running.isAbandoned);
     };
     // The server may have exited while its network proxy was starting.
@@ -803,7 +626,7 @@ export class FileServers {
       this.isForMember(server)
     )
       return;
-    stopServer(this.home, server);
+    stopEndpoint(server.link);
     if (this.servers.get(name) === starting) this.servers.delete(name);
   }
 
@@ -812,7 +635,7 @@ export class FileServers {
   private revoke(name: string, server: RunningServer): void {
     if (this.isNeeded(server)) return void this.fenceServer(name, server);
     abandon(server);
-    stopServer(this.home, server);
+    stopEndpoint(server.link);
     this.servers.delete(name);
   }
 
@@ -830,21 +653,16 @@ export class FileServers {
   }
 
   // Asks the remote node whether the sandbox is still in use. The home node knows nothing about children that
-  // outlived a migrated process. An untrusted node is not asked, because such a node could claim forever that
-  // the sandbox is in use.
+  // outlived a migrated process.
   private async checkWhetherUnused(server: RunningServer, idleMs: number): Promise<void> {
-    const { id, target, exportedPaths, lastNeededMs } = server;
+    const { id, target, lastNeededMs } = server;
     const { config, peers } = this.home;
-    const reply =
-      exportedPaths === undefined
-        ? await peers.call(target, 'SandboxUsage', { id }, RPC_TIMEOUT_MS)
-        : undefined;
-    const isUsed = reply?.ok === true ? reply.value.used : undefined;
+    const reply = await peers.call(target, 'SandboxUsage', { id }, RPC_TIMEOUT_MS);
+    const isUsed = reply.ok ? reply.value.used : undefined;
     if (isUsed === true) markNeeded(server);
     // a guest may have arrived during the call
     if (server.lastNeededMs !== lastNeededMs || this.isNeeded(server)) return;
-    server.isUnused =
-      isUsed === false || exportedPaths !== undefined || idleMs > 1000 * config.limits.remote_timeout_s;
+    server.isUnused = isUsed === false || idleMs > 1000 * config.limits.remote_timeout_s;
   }
 
   /**
@@ -949,34 +767,6 @@ async function sendSavepoint(
   return acknowledged === savepoint ? savepoint : undefined;
 }
 
-function stopServer(home: HomeContext, server: RunningServer): void {
-  stopEndpoint(server.link);
-  enforceExit(home, server);
-}
-
-// An untrusted node can keep a restricted server from obeying the agent, by blocking or resetting the worker.
-// The server's seccomp filter lets no process leave the supervisor's process group.
-//
-// The signal has the user's credentials, because the user can pass the group's ID to another user's process.
-function enforceExit(
-  { nativeDirectory }: HomeContext,
-  { exportedPaths, supervisor, user }: FileServerRecord,
-): void {
-  if (exportedPaths === undefined || supervisor === undefined) return;
-  const [uid = 0, gid = 0] = user.split(':').map(Number);
-  const request = {
-    uid,
-    gid,
-    kind: 'TARGET_GROUP',
-    ids: [supervisor.outerPid],
-    signal: constants.signals.SIGKILL,
-    sender: 0,
-  } as const;
-  void pause(EXIT_GRACE_MS, undefined, { ref: false })
-    .then(() => (hasGroup(supervisor) ? sendSignals(nativeDirectory, request, KILL_TIMEOUT_MS) : undefined))
-    .catch(() => undefined); // only the user can make the helper fail
-}
-
 // Stops the network proxy at once, because open connections would keep the ports bound.
 function abandon(server: RunningServer): void {
   server.isAbandoned = true;
@@ -1004,19 +794,6 @@ export function sandboxIdFromToken(token: string): string {
   return createHash('sha256').update(token).digest('hex').slice(0, 16);
 }
 
-// For an account in a directory service, the name of the home directory stands in for the user's name.
-async function loginName(uid: number): Promise<string> {
-  return userNames().get(uid) ?? basename(await requireHomeDirectory(uid));
-}
-
-// A restricted server must withhold the home directory. A directory service that is down can report that the
-// account does not exist, so a missing account does not mean that there is nothing to withhold.
-async function requireHomeDirectory(uid: number): Promise<string> {
-  const home = await homeDirectory(uid);
-  if (home === undefined) throw new RefusalError(refusal('home-directory-unknown', { uid }));
-  return home;
-}
-
 function isInHome(path: string): boolean {
   return path.startsWith('~');
 }
@@ -1035,18 +812,15 @@ function markNeeded(server: RunningServer): void {
   Object.assign(server, { lastNeededMs: performance.now(), isUnused: false });
 }
 
-function formatServerKey({
-  target,
-  tenure = 0,
-  user,
-  nodeNetwork,
-  confinedTree,
-  jobPid,
-  gpuPid,
-}: ServerKey): string {
+function serverKeyOf({ pid, target, user, nodeNetwork, isJob, hasGpus }: Borrower): ServerKey {
+  const key = { target, user: formatUserArg(user), nodeNetwork };
+  return { ...key, ...(isJob === true && { jobPid: pid }), ...(hasGpus === true && { gpuPid: pid }) };
+}
+
+function formatServerKey({ target, tenure = 0, user, nodeNetwork, jobPid, gpuPid }: ServerKey): string {
   const gpus = gpuPid === undefined ? '' : `-gpus-${gpuPid}`;
   const network = `${nodeNetwork === true ? 'node' : 'home'}${jobPid === undefined ? '' : `-job-${jobPid}`}${gpus}`;
-  return `${target}.${tenure} ${user} ${confinedTree === undefined ? network : `${network}-${confinedTree}`}`;
+  return `${target}.${tenure} ${user} ${network}`;
 }
 
 // The digest includes the mount options, because a remount does not propagate to a server's mount namespace.
@@ -1062,12 +836,11 @@ function mountTableDigest(): string {
     .digest('base64');
 }
 
-// A server is reusable only if its mount table is current and its node is trusted. Paths exported to an
-// untrusted node for one guest must not stay available for the next guest, and a job's server has no next
-// guest. A new sandbox needs a new worker, which only the supervisor can start.
-function isReusable({ exportedPaths, jobPid, gpuPid, mounts, supervisor }: FileServerRecord): boolean {
+// A server is reusable only if its mount table is current. A job's server has no next guest. A new sandbox needs
+// a new worker, which only the supervisor can start.
+function isReusable({ jobPid, gpuPid, mounts, supervisor }: FileServerRecord): boolean {
   if (supervisor !== undefined && isDying(supervisor)) return false;
-  if (exportedPaths !== undefined || (jobPid ?? gpuPid) !== undefined) return false;
+  if ((jobPid ?? gpuPid) !== undefined) return false;
   return attempt(() => mounts === mountTableDigest()) === true; // the table may be too large
 }
 

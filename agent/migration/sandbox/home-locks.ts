@@ -20,7 +20,7 @@ const LOCKS_TIMEOUT_MS = 4000; // below the deadline of the RPC FileLocks
 const MAX_ANNOUNCED_MAPPINGS = 256; // the server claims any further file at its first page fault
 
 /** A process of a migrating tree. */
-type Server = Pick<RunningServer, 'exportedPaths' | 'id' | 'isFenced' | 'number' | 'link' | 'target'>;
+type Server = Pick<RunningServer, 'id' | 'isFenced' | 'number' | 'link' | 'target'>;
 
 /** The subset of FileServers that the lock handover needs. */
 interface Servers extends Pick<FileServers, 'sandboxIdOf'> {
@@ -109,8 +109,7 @@ export class HomeLocks {
   ): Promise<Refusal | undefined> {
     const from = await this.servers.serverOf(pid);
     if (from === undefined) return refusal('file-server-gone');
-    // A tainted tree has a server even at home, and must never get the real open files.
-    if (target === this.home.peers.self.id && this.servers.pendingServerOf(pid) === undefined) {
+    if (target === this.home.peers.self.id) {
       await this.home.files.run('locks', {
         from: this.addressOf(from.id),
         servedLocks: locks,
@@ -119,8 +118,7 @@ export class HomeLocks {
       return undefined;
     }
     const servedLocks = [...new Map(locks.map((lock) => [`${lock.pid}:${lock.ownerId}`, lock])).values()];
-    // List the tree's own PID first, because the first PID selects the server. The remote node supplies
-    // `processes`, and could name another tree that is migrating at the same time.
+    // List the tree's own PID first, because the first PID selects the server.
     await this.handOver([pid, ...processes.filter((item) => item !== pid)], from, {
       localLocks: [],
       servedLocks,
@@ -151,7 +149,7 @@ export class HomeLocks {
       to: this.addressOf(server.id),
       ...(from && { from: this.addressOf(from.id) }),
       ...locks,
-      ...limitsFor(server, from),
+      isRestricted: false,
     });
   }
 
@@ -189,17 +187,6 @@ export class HomeLocks {
   private addressOf(id: string): string {
     return this.home.nativeSockets.address('homefs-locks', id);
   }
-}
-
-// Returns the fields that limit which descriptors a restricted server gets. The descriptors of another
-// restricted server need no limit, because they were opened through the same tree's exports.
-function limitsFor(
-  { exportedPaths }: Server,
-  from: Server | undefined,
-): Pick<LockHandover, 'isRestricted' | 'writablePaths'> {
-  if (exportedPaths === undefined || from?.exportedPaths !== undefined) return { isRestricted: false };
-  const writablePaths = exportedPaths.filter(({ access }) => access === 'WRITABLE').map(({ path }) => path);
-  return { isRestricted: true, writablePaths };
 }
 
 // Returns the server's locks as an undecoded HeldLocks message.

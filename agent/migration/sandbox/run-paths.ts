@@ -7,7 +7,7 @@ import { attempt } from '../../platform/linux/proc/proc';
 const USER_DIRECTORIES = ['/run/user', '/run/lock', '/run/media'];
 
 /** Returns the path in /run that holds this node's resolver configuration, or an empty list. */
-export function resolverPaths(): string[] {
+function resolverPaths(): string[] {
   const link = attempt(() => readlinkSync('/etc/resolv.conf')) ?? '';
   const target = posix.resolve('/etc', link).replace(/^\/var\/run\//, '/run/');
   if (!target.startsWith('/run/')) return [];
@@ -21,8 +21,8 @@ export function servedRunPaths(): string[] {
 }
 
 /** Whether `path` is in the part of /run that a sandbox takes from the remote node. /run/krg is equivalent. */
-export function isNodeLocal(path: string, isRestricted: boolean): boolean {
+export function isNodeLocal(path: string): boolean {
   if (!path.startsWith('/run/')) return false;
-  const available = ['/run/krg', ...resolverPaths(), ...(isRestricted ? [] : USER_DIRECTORIES)];
+  const available = ['/run/krg', ...resolverPaths(), ...USER_DIRECTORIES];
   return !available.some((directory) => `${path}/`.startsWith(`${directory}/`));
 }

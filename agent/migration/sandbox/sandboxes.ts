@@ -140,7 +140,6 @@ export class Sandboxes {
         name: files.hostName,
         hasNetwork,
         sharedPaths: shared,
-        isConfined: files.confined,
         gpuDevices: gpuFiles?.devices,
         gpuLibraries: gpuFiles?.libraries,
         userNamespace,
@@ -157,7 +156,6 @@ export class Sandboxes {
       ...holder,
       hasFiles: true,
       hasNetwork,
-      isConfined: files.confined,
       ...(user === 'root' && { servesRoot: true }),
       ...(userNamespace && { mappedUid: idsOf(user).uid }),
     };

@@ -263,8 +263,7 @@ export async function handOverLocks(
   }
   const held = await homeLockQuery.getForHandover(facts.maps);
   assertTransferable(agent, root, held);
-  // A tainted tree uses homefs even at home, so its locks pass from one file server to the next.
-  const isReturningHome = target === homeNode(root.pid) && !isServed;
+  const isReturningHome = target === homeNode(root.pid);
   const { locks, toAcquire, toInherit } = planHandover(held, isReturningHome);
   if (locks.length === 0 && !announcesMappings) return { toAcquire, toInherit };
   const request = { tree, target, treePids: pids, locks };

@@ -8,7 +8,6 @@
 // The preflight accepts a seccomp filter only if the process's cgroup records that filter as krgrun's, which blocks
 // Landlock. The record spares the probe before the freeze, but proves nothing, because a process with UID 0 can join
 // any cgroup. The dump therefore checks such a process for Landlock too, and `foreignFilterReason` reads the filter.
-// krg itself confines a tainted tree, and does so again after every restore.
 import { constants } from 'node:os';
 import type { Refusal } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
@@ -25,7 +24,7 @@ import {
   rememberLandlocked,
 } from '../../platform/native/confinement-probe';
 import { hasEnded } from '../preflight/tree-facts';
-import { enclosingGuestOf, notifyFiltersOf } from '../trees/nested-trees';
+import { notifyFiltersOf } from '../trees/nested-trees';
 import { mayBeInHeldCall } from './cut-calls';
 import type { FrozenTree } from './frozen-trees';
 import { recordRunningWait, type ThreadWait } from './thread-waits';
@@ -66,7 +65,7 @@ export async function checkForLandlock(agent: Dependencies, root: NodeProcess): 
   const probed = new Set<string>();
   const timeSlice = new TimeSlice();
   const notifyFilters = notifyFiltersOf(agent, root);
-  const outsider = outsiderOf(agent, root);
+  const outsider = outsiderOf(root);
   for (const process of agent.table.treeOf(root)) {
     const tids: number[] = [];
     for (const tid of listTasks(process.outerPid)) {
@@ -79,7 +78,7 @@ export async function checkForLandlock(agent: Dependencies, root: NodeProcess): 
     if (await probeThreads(agent, process, tids)) probed.add(keyOf(process));
   }
   return () => {
-    const finalOutsider = outsiderOf(agent, root);
+    const finalOutsider = outsiderOf(root);
     const missed = agent.table
       .treeOf(root)
       .find(
@@ -118,13 +117,8 @@ async function probeThreads(agent: Dependencies, process: NodeProcess, tids: num
  * Returns the credentials of the outsider (native/lib/outsider.h) for the dump of a tree, or undefined if the
  * dump needs no check. A mapped user's user namespace would fail the check even without Landlock.
  */
-export function outsiderOf(
-  agent: Pick<AgentContext, 'cgroups' | 'guests'>,
-  root: NodeProcess,
-): string | undefined {
-  return isInConfinedSandbox(agent, root) || isMappedId(root.uid)
-    ? undefined
-    : credentialsIn(readStatusText(root.outerPid));
+export function outsiderOf(root: NodeProcess): string | undefined {
+  return isMappedId(root.uid) ? undefined : credentialsIn(readStatusText(root.outerPid));
 }
 
 /**
@@ -138,7 +132,7 @@ export async function foreignFilterReason(
 ): Promise<Refusal | undefined> {
   const notifyFilters = notifyFiltersOf(agent, root);
   const filtered = processes.filter(({ outerPid }) => countFilters(readStatusText(outerPid)) > notifyFilters);
-  if (filtered.length === 0 || isInConfinedSandbox(agent, root)) return undefined;
+  if (filtered.length === 0) return undefined;
   const found = await probeConfinement(
     agent.nativeDirectory,
     { outerPid: root.outerPid, startTicks: root.stat.startTicks },
@@ -151,10 +145,6 @@ export async function foreignFilterReason(
   return 'error' in found
     ? refusal('landlock-unknown', { pid: root.pid, error: found.error })
     : refusal('seccomp-filter', { pid: root.pid });
-}
-
-function isInConfinedSandbox(agent: Pick<AgentContext, 'cgroups' | 'guests'>, root: NodeProcess): boolean {
-  return root.kind === 'guest' && enclosingGuestOf(agent, root)?.record.sandbox?.isConfined === true;
 }
 
 /**

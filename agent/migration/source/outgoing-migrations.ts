@@ -40,9 +40,7 @@ import {
 } from '../common/choose-mode';
 import { pagesId } from '../../platform/native/native-link';
 import { endGuestProcess } from '../trees/end-process';
-import { notifyFiltersOf, withPinnedGuest, isTreeRoot, isTainted } from '../trees/nested-trees';
-import { hasOptedIn, localConnectionRefusal, userSettingsOf } from '../trees/taint';
-import { checkAffinity } from '../preflight/node-affinity';
+import { notifyFiltersOf, withPinnedGuest, isTreeRoot } from '../trees/nested-trees';
 import type { DirectSignals } from './direct-signals';
 import { assertNoneKilled, type TreeFacts } from '../preflight/tree-facts';
 import { hasHomeFiles, hasSandbox, namespaceReferenceOf, sandboxOf } from '../trees/tree-sandbox';
@@ -56,7 +54,6 @@ import {
   createBlockingLockFinder,
 } from './file-locks';
 import { assertWrittenBack } from './failed-writebacks';
-import { requestExports } from './request-exports';
 import { handOverSockets, disconnectSyslog, socketsAfterRestart } from './socket-handover';
 import { frozenExternallyRefusal, type TreeInspector } from './tree-inspector';
 import { beginSending, finishSending, selectLazyProcesses } from './send-images';
@@ -140,8 +137,6 @@ export interface OutgoingMigration extends OwnerFields {
   readonly files: TargetFiles__Output | null;
   /** Whether the tree will have the home node's network on the target, through the network proxy. */
   readonly homeNetwork: boolean;
-  /** Whether the home node's `untrusted.users` lists the owner. */
-  readonly isUserListed: boolean;
   /** Whether to migrate the tree even if it is not at a safe point. */
   readonly force: boolean;
   /** Whether krg has chosen the tree because the tree may migrate automatically. */
@@ -152,7 +147,7 @@ export interface OutgoingMigration extends OwnerFields {
 
 type OwnedCandidate = MigrationCandidate &
   OwnedTree &
-  Pick<OutgoingMigration, 'isUserListed' | 'force' | 'needsPermission' | 'isSuspension'>;
+  Pick<OutgoingMigration, 'force' | 'needsPermission' | 'isSuspension'>;
 
 /** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
@@ -167,17 +162,13 @@ export class OutgoingMigrations {
     private readonly sourceOutcome: SourceOutcome,
     private readonly directSignals: DirectSignals,
   ) {
-    this.warmWorkers = new WarmWorkers(
-      agent,
-      (root) => sandboxOf(agent, root),
-      (root) => outsiderOf(agent, root),
-    );
+    this.warmWorkers = new WarmWorkers(agent, (root) => sandboxOf(agent, root), outsiderOf);
   }
 
   /** Starts a CRIU worker for an upcoming migration, so that CRIU's startup does not count as downtime. */
   expectDump(pid: number): void {
     const root = this.agent.table.byPid(pid);
-    // Start at most one CRIU per tree, not one per process. The caller may be an untrusted node.
+    // Start at most one CRIU per tree, not one per process.
     if (root !== undefined && isTreeRoot(this.agent, root)) this.warmWorkers.prewarm(root);
   }
 
@@ -236,7 +227,7 @@ export class OutgoingMigrations {
   }
 
   private async freezeAndSend(ref: TreeRef__Output, request: OutgoingMigration): Promise<Result<DumpResult>> {
-    const { target, generation, mode, data, files, homeNetwork, isUserListed, force, isSuspension } = request;
+    const { target, generation, mode, data, files, homeNetwork, force, isSuspension } = request;
     const owner = ownerOf(request);
     const stepTimer = new StepTimer(this.agent.peers.self.id);
     this.agent.table.refreshChanged();
@@ -260,7 +251,6 @@ export class OutgoingMigrations {
         : data.noPostcopyReason,
       isJobLeavingHome: this.isJobLeavingHome(root, processes),
       isHeld: held !== undefined,
-      isUserListed,
       force,
       needsPermission: request.needsPermission,
       isSuspension,
@@ -313,7 +303,7 @@ export class OutgoingMigrations {
     tree.pages = await connectSender(this.agent, tree.record.data);
   }
 
-  // Only the home node knows of a job's checkpoints. A tainted job uses homefs even at home.
+  // Only the home node knows of a job's checkpoints.
   private isJobLeavingHome(root: NodeProcess, processes: readonly NodeProcess[]): boolean {
     return (
       processes.some(({ pid }) => this.agent.remoteTrees.hasJobCheckpoint(pid)) &&
@@ -359,7 +349,6 @@ export class OutgoingMigrations {
       owner,
       targetRef,
       skipFile: this.warmWorkers.skipFilePath(root.pid),
-      whyWithheld: (processes: readonly NodeProcess[]) => this.whyWithheld(candidate, processes),
     };
     let choice = chosen;
     if (chosen.mode === 'precopy') {
@@ -398,12 +387,10 @@ export class OutgoingMigrations {
       ignoresLock: transferableLockFilter(lockServer),
       isServed: files !== null,
       keepsNetwork: homeNetwork,
-      ...(this.wouldTaint(candidate) ? { isTainted: true } : {}),
     });
     const obstacle = this.findObstacle(tree, candidate, facts);
     if (obstacle !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, obstacle));
     await assertSuspendable(this.agent, candidate, facts, homeLockQuery);
-    await this.exportIfTainting(candidate, files, facts, ref);
     await disconnectSyslog(this.agent, facts);
     const locks = await handOverLocks(
       this.agent,
@@ -525,17 +512,6 @@ export class OutgoingMigrations {
       : refused(sendRefusal);
   }
 
-  // Precedes the handover of locks, which the home node accepts only for exported files.
-  private async exportIfTainting(
-    candidate: OwnedCandidate,
-    files: OutgoingMigration['files'],
-    facts: TreeFacts,
-    ref: TreeRef__Output,
-  ): Promise<void> {
-    if (files !== null && this.wouldTaint(candidate))
-      await requestExports(this.agent, candidate.root, facts, ref);
-  }
-
   private async keepDepartureImages(
     ref: TreeRef__Output,
     { isJobLeavingHome }: OwnedCandidate,
@@ -549,52 +525,22 @@ export class OutgoingMigrations {
   }
 
   // If a socket is the reason, the preflight before the freeze has not found that socket. The next attempt either
-  // offers the target the home node's network, or refuses before the freeze. That earlier preflight does not know
-  // the target, and so cannot apply the stricter rules for a tree that would be tainted.
-  private frozenPreflightReason(candidate: OwnedCandidate, facts: TreeFacts): Refusal | undefined {
+  // offers the target the home node's network, or refuses before the freeze.
+  private frozenPreflightReason(facts: TreeFacts): Refusal | undefined {
     const reason = facts.reason ?? this.treeInspector.whyPidForeign(facts);
-    const isNewSocket = reason?.code === 'socket-not-migratable' && !this.wouldTaint(candidate);
-    return isNewSocket ? refusal('socket-just-opened') : reason;
+    return reason?.code === 'socket-not-migratable' ? refusal('socket-just-opened') : reason;
   }
 
-  // Repeats the home node's checks for the frozen tree, before any memory or socket is handed over. An untrusted
-  // target can delay the freeze until the tree has a local connection, or a process without the opt-in.
+  // Repeats the home node's checks for the frozen tree, before any memory or socket is handed over.
   private findObstacle(frozen: FrozenTree, candidate: OwnedCandidate, facts: TreeFacts): Refusal | undefined {
-    const reason =
-      this.frozenPreflightReason(candidate, facts) ??
+    return (
+      this.frozenPreflightReason(facts) ??
       (candidate.force ? undefined : this.treeInspector.whyUnsafe(candidate.root, facts)) ??
       dumpOwnerReason(frozen, toOwner(withHomeIds(this.agent.config, facts.user)), candidate.owner) ??
       (candidate.needsPermission && frozen.record.isOriginal
         ? this.treeInspector.whyNotAutomatic(candidate.root, facts)
-        : undefined) ??
-      this.whyWithheld(candidate, facts.processes);
-    if (reason !== undefined || !this.wouldTaint(candidate)) return reason;
-    if (facts.unprovenDeletedFile !== undefined)
-      return refusal('file-not-exportable', { path: facts.unprovenDeletedFile });
-    const tree = { channels: [...facts.channels], sockets: [...facts.sockets] };
-    return localConnectionRefusal(tree, this.agent.peers.name(candidate.target));
-  }
-
-  // Returns why the opt-ins or node sets of `processes` keep their memory from an untrusted target.
-  private whyWithheld(candidate: OwnedCandidate, processes: readonly NodeProcess[]): Refusal | undefined {
-    if (!this.wouldTaint(candidate)) return undefined;
-    const { peers } = this.agent;
-    const { root, target, isUserListed } = candidate;
-    const described = processes.map((process) => ({
-      pid: process.pid,
-      comm: process.stat.comm,
-      uid: process.uid,
-      capabilities: this.treeInspector.capabilityName(root.pid, process),
-    }));
-    const name = peers.name(target);
-    return hasOptedIn(userSettingsOf(described).choice, isUserListed)
-      ? checkAffinity({ processes: described }, { id: target, name }, (node) => peers.name(node))
-      : refusal('untrusted-needs-opt-in', { node: name, pid: root.pid });
-  }
-
-  // False for a tree that is tainted already, for which only the home record counts.
-  private wouldTaint({ root, target }: OwnedCandidate): boolean {
-    return !isTainted(this.agent, root) && !this.agent.peers.isTrusted(target);
+        : undefined)
+    );
   }
 
   // A tree that another program has frozen in the meantime must not start running on another node.

@@ -4,7 +4,7 @@
 // migration. See docs/design/memory-transfer.md.
 import { mkdirSync, rmSync, watch } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Refusal, TreeRef } from '../../../proto';
+import type { TreeRef } from '../../../proto';
 import { dirtyRate, decideNextRound, type Round } from '../policy/precopy-rounds';
 import type { AgentContext } from '../../context';
 import { Cgroups } from '../../platform/linux/cgroups';
@@ -73,8 +73,6 @@ export interface PrecopyContext extends OwnedTree {
   readonly targetRef: TreeRef;
   /** The file that lists the address ranges that krg-skip.so hides from CRIU's dump. */
   readonly skipFile: string;
-  /** Returns why the target must not get the memory of `processes`, if there is a reason. */
-  readonly whyWithheld: (processes: readonly NodeProcess[]) => Refusal | undefined;
 }
 
 /**
@@ -168,10 +166,7 @@ async function runRounds(
   const { tree, skipFile } = context;
   const startMs = performance.now();
   const rounds: Round[] = [];
-  agent.table.refreshChanged(); // A child that has exited has no cgroup, and so seems to lack the opt-in.
-  // No `await` may follow before `trackMemory`, which must get the processes that were checked.
-  const obstacle = context.whyWithheld(agent.table.treeOf(context.root));
-  if (obstacle !== undefined) throw new RefusalError(obstacle);
+  agent.table.refreshChanged();
   if (!agent.criuFeatures.canPreDump(context.owner.kind === 'root'))
     tree.precopyTracker = await trackMemory(agent, context, { directory: tree.directory, skipFile });
   let releasedAtMs = startMs;
@@ -251,7 +246,7 @@ async function runPreDumpRound(
 // Each round sends memory of the frozen tree, which may have changed its user since the last round.
 async function assertMayPreDump(
   { files, table }: Dependencies,
-  { tree, root, owner, whyWithheld }: PrecopyContext,
+  { tree, root, owner }: PrecopyContext,
 ): Promise<void> {
   const processes = table.treeOf(root);
   const { user, reason } = await readTreeCredentials(files, processes);
@@ -259,7 +254,6 @@ async function assertMayPreDump(
     reason ??
     dumpOwnerReason(tree, toOwner(user), owner) ??
     delegatedFreezerReason(tree, owner) ??
-    whyWithheld(processes) ??
     uncheckedChildReason(root.pid, tree.freezeCgroup, processes);
   if (obstacle !== undefined) throw new RefusalError(obstacle);
 }

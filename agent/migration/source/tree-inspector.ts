@@ -51,7 +51,6 @@ import {
   enclosingGuestOf,
   hasForeignPid,
   isNestedRoot,
-  isTainted,
   guestRootedAt,
 } from '../trees/nested-trees';
 import {
@@ -83,7 +82,6 @@ import { pathsBeingLocked } from '../preflight/blocked-calls';
 import { gatherTreeFacts } from '../preflight/large-trees';
 import { memoryPolicyReason } from '../preflight/memory-policies';
 import { revokedAccessReason } from '../preflight/revoked-access';
-import { examineTreeFiles } from './request-exports';
 import { tracedThreadReason } from '../preflight/traced-threads';
 import { watchedFileReason } from '../preflight/watched-files';
 import { directoryFingerprints, unsafePointReason, unsafePointWhileLocking } from '../preflight/safe-points';
@@ -120,7 +118,7 @@ const NOBODY_UID = 65_534; // Fallback for a process whose UID cannot be read. M
 
 /** What is known about the tree's destination. See `PreflightContext` for the fields. */
 type FactsOptions = Partial<
-  Pick<PreflightContext, 'index' | 'ignoresLock' | 'isServed' | 'keepsNetwork' | 'isTainted' | 'isCheckpoint'>
+  Pick<PreflightContext, 'index' | 'ignoresLock' | 'isServed' | 'keepsNetwork' | 'isCheckpoint'>
 >;
 
 interface QuickCheckResult extends Pick<TreeFacts, 'reason' | 'socketBytes'> {
@@ -188,12 +186,11 @@ export class TreeInspector {
       return refused(withContext(`${this.agent.peers.self.name} cannot dump ${ref.pid}`, blocker));
     try {
       const residentRanges = await this.residentFiles(facts);
-      const servedFiles = await this.servedFiles(root, facts);
       const unsafePoint = toRefusalMessage(
         this.whyUnsafe(root, facts) ?? (await memoryPolicyReason(this.agent.files, facts.processes)),
       );
       const description = await this.description(ref, root, facts);
-      return ok({ ...description, lockObstacle, residentRanges, servedFiles, unsafePoint });
+      return ok({ ...description, lockObstacle, residentRanges, unsafePoint });
     } catch (error) {
       return { ok: false, error: failure(`${ref.pid} (${root.stat.comm}) cannot migrate`, error) };
     }
@@ -284,11 +281,6 @@ export class TreeInspector {
       return frozenExternallyRefusal(pid, stat.comm);
     const jobReason = this.whyInJob(root);
     return jobReason && cannotMigrate(pid, stat.comm, jobReason);
-  }
-
-  private async servedFiles(root: NodeProcess, facts: TreeFacts): Promise<TreeDescription['servedFiles']> {
-    const hasUntrustedNodes = this.agent.peers.nodes.some(({ isUntrusted }) => isUntrusted === true);
-    return hasUntrustedNodes && !isTainted(this.agent, root) ? examineTreeFiles(this.agent, root, facts) : [];
   }
 
   // Lists the resident ranges of mapped files, for the target to prefetch. Errors are ignored, because a
@@ -388,7 +380,6 @@ export class TreeInspector {
       record: (process) => decodeSets(this.capabilityName(root.pid, process)),
       notifyFilters: notifyFiltersOf(this.agent, root),
       ...this.networkOptionsFor(root),
-      isTainted: isTainted(this.agent, root),
       returnedStartTimeMs: this.returnedStartTimeMs(root),
       ...options,
       nodeName: (pid) => this.agent.remoteTrees.nodeNameOf(pid),
@@ -497,17 +488,14 @@ export class TreeInspector {
       : refusal('migrates-with-parent', { parent: enclosingGuest.pid, comm: enclosingGuest.comm });
   }
 
-  // Keeps the descendants of a tainted tree in the tree's sandbox, including those that the tree has left
-  // behind. A descendant that migrated or was checkpointed on its own would get a record without the taint.
-  // The home of a mapped user's descendant is this node, on which the user's own IDs denote somebody else.
+  // Keeps a mapped user's descendant with its tree. The descendant's home is this node, on which the user's own IDs
+  // denote somebody else.
   private whyConfinedToTree(root: NodeProcess): Refusal | undefined {
-    const guest = root.kind === 'guest' ? enclosingGuestOf(this.agent, root)?.record : undefined;
-    if (guest?.pid === root.pid && guest.generation >= 0) return undefined;
-    if (isMappedId(root.uid) && root.kind === 'guest')
-      return refusal('mapped-guest', { node: this.agent.peers.self.name });
-    return guest?.sandbox?.isConfined === true
-      ? refusal('tainted-descendant', { pid: root.pid, root: guest.pid })
-      : undefined;
+    if (root.kind !== 'guest' || !isMappedId(root.uid)) return undefined;
+    const guest = enclosingGuestOf(this.agent, root)?.record;
+    return guest?.pid === root.pid && guest.generation >= 0
+      ? undefined
+      : refusal('mapped-guest', { node: this.agent.peers.self.name });
   }
 
   // Refuses to separate a process from its job, a tree that restarts from a checkpoint after a failure. If

@@ -2,11 +2,9 @@
 // systems as the tree's home node, the tree uses them directly. Otherwise the tree runs in a sandbox: a set
 // of namespaces with the home node's files (homefs) and network. A tree that needs only the home node's
 // network gets a sandbox without homefs.
-import { release } from 'node:os';
 import {
   userOf,
   ok,
-  type Refusal,
   type HomeFiles__Output,
   type Result,
   type TreeDescription__Output,
@@ -16,7 +14,6 @@ import { refuse } from '../../../proto/errors';
 import { DIAL_ADVICE, type DataRoute } from '../../cluster/rpc/data-route';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
-import { kernelNeededForTaint } from '../../platform/linux/kernel-features';
 import { readMounts } from '../../platform/linux/proc/proc';
 import { prefetchFiles } from '../sandbox/prefetch-files';
 import { findSharedMounts, visibleMounts } from '../sandbox/shared-mounts';
@@ -53,7 +50,6 @@ export interface ArrivalFiles {
 /**
  * Checks an incoming tree, and opens a sandbox if the tree needs one.
  *
- * @param source the node that has described the tree
  * @param gpus the GPUs that the tree's sandbox must contain
  * @returns how the tree accesses its files; `needs-home-files` if the home node must start a file server and
  *   call again; or a refusal
@@ -62,14 +58,9 @@ export async function resolveArrivalFiles(
   agent: Dependencies,
   tree: TreeDescription__Output,
   offered: HomeFiles__Output | null,
-  source: number,
   gpus?: GpuAllocation,
 ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
-  const refusal =
-    whyUnconfined(agent, offered, source) ??
-    whyTaintRefused(agent, offered) ??
-    (await checkArrival(agent, tree)) ??
-    (await whyCannotConfine(offered));
+  const refusal = await checkArrival(agent, tree);
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = await findMountsSharedWith(agent, tree, offered);
   if (shared !== 'everything' && offered !== null)
@@ -95,38 +86,6 @@ async function openNetworkSandbox(
     agent.sandboxes.openNetworkOnly(route, offered),
   );
   return sandbox.ok ? ok({ sandbox: sandbox.value, shared: [], rootOpened }) : sandbox;
-}
-
-// Root looks up and opens this node's files for a tree without homefs. An untrusted node has named the paths
-// of its trees, so those trees must use a restricted sandbox, in which only the user's CRIU opens files.
-function whyUnconfined(
-  { peers }: Dependencies,
-  offered: HomeFiles__Output | null,
-  source: number,
-): Refusal | undefined {
-  return offered?.confined === true || peers.isTrusted(source)
-    ? undefined
-    : refuse('source-untrusted', { source: peers.name(source), node: peers.self.name }).error;
-}
-
-// No sandbox keeps a process from stalling the kernel that it shares with the agent, so the administrator decides.
-function whyTaintRefused(
-  { config, peers }: Dependencies,
-  offered: HomeFiles__Output | null,
-): Refusal | undefined {
-  return offered?.confined !== true ||
-    config.untrusted.mode === 'round-trip' ||
-    peers.self.isUntrusted === true
-    ? undefined
-    : refuse('tainted-not-accepted', { node: peers.self.name }).error;
-}
-
-// The kernel may also have Landlock disabled. The shim then fails to start CRIU, and reports the cause.
-async function whyCannotConfine(offered: HomeFiles__Output | null): Promise<Refusal | undefined> {
-  const needed = offered?.confined === true ? await kernelNeededForTaint(release()) : undefined;
-  return needed === undefined
-    ? undefined
-    : refuse('tainted-needs-landlock', { kernel: release(), needed }).error;
 }
 
 async function openFileSandbox(
@@ -172,7 +131,6 @@ async function findMountsSharedWith(
 ): Promise<'everything' | readonly string[]> {
   if (home === null) return 'everything';
   if (user !== null && isMappedId(user.uid)) return []; // the local IDs have no rights on a shared mount
-  if (home.confined) return []; // a shared mount would bypass the export list
   return findSharedMounts(home, {
     kernelId: await files.kernel(),
     mounts: visibleMounts(readMounts('self')),

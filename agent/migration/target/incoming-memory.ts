@@ -8,16 +8,14 @@ import type { PagesLink } from '../../platform/native/pages-link';
 interface IncomingSize {
   readonly pid: number;
   readonly rssBytes: number;
-  /** The source node's ID, if that node is untrusted and may have overstated `rssBytes`. */
-  readonly untrustedSource?: number | undefined;
 }
 
 /**
  * Estimates the bytes that a post-copy has yet to install. The missing ranges are only an upper bound: they include
  * address space that was never touched, and every fork duplicates them.
  *
- * A transfer can exceed the announced size, because of swapped pages, a fork or a lying source. Such a transfer
- * is assumed to be half done, so a source cannot hide a large transfer by announcing a small one.
+ * A transfer can exceed the announced size, because of swapped pages or a fork. Such a transfer is assumed to be
+ * half done.
  *
  * @param announcedBytes the tree's resident memory, according to the source
  * @param progress the last report of this node's krg-pages
@@ -54,7 +52,9 @@ export class IncomingMemory {
    * @param postcopyBytes the memory that trees already running here have yet to fetch
    */
   whyFull(tree: IncomingSize, maxBytes: number, postcopyBytes: number): Refusal | undefined {
-    const otherBytes = postcopyBytes + this.competingBytes(tree, maxBytes);
+    const otherBytes = this.reservations
+      .values()
+      .reduce((sum, { pid, rssBytes }) => (pid === tree.pid ? sum : sum + rssBytes), postcopyBytes);
     if (otherBytes > 0 && otherBytes + tree.rssBytes > maxBytes) {
       return refusal('incoming-memory-limit', {
         pending: formatBytes(otherBytes),
@@ -63,20 +63,6 @@ export class IncomingMemory {
       });
     }
     return undefined;
-  }
-
-  // An untrusted node can announce any size and then send nothing. Its reservations therefore never delay a tree
-  // from a trusted node, and take at most half of the limit from the other untrusted nodes.
-  private competingBytes(tree: IncomingSize, maxBytes: number): number {
-    const bytesBySource = new Map<number | undefined, number>();
-    for (const { pid, rssBytes, untrustedSource: source } of this.reservations.values())
-      if (pid !== tree.pid) bytesBySource.set(source, (bytesBySource.get(source) ?? 0) + rssBytes);
-    const capBytes = tree.untrustedSource === undefined ? 0 : maxBytes / 2;
-    return [...bytesBySource].reduce(
-      (sum, [source, bytes]) =>
-        sum + (source === undefined || source === tree.untrustedSource ? bytes : Math.min(bytes, capBytes)),
-      0,
-    );
   }
 
   /** Releases a reservation after the tree has arrived or the migration was aborted. */

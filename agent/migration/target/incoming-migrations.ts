@@ -35,9 +35,6 @@ import { readMemory } from '../../platform/linux/proc/machine';
 import { FRAME } from '../../platform/wire/frames';
 import { pagesId, type NativeLink } from '../../platform/native/native-link';
 import { PagesLink } from '../../platform/native/pages-link';
-import { confineDescription } from '../trees/taint';
-import { chargeUntilSettled } from '../../cluster/rpc/async-charges';
-import { budgetOf } from '../../cluster/rpc/peer-budget';
 import type { AgentContext } from '../../context';
 import { sampleResumedWaits } from './resumed-waits';
 import type { PostcopyClient } from './postcopy-client';
@@ -50,7 +47,6 @@ import type { GpuAllocation } from '../trees/gpu-allocations';
 import { IncomingMemory } from './incoming-memory';
 import { queryHomeForVerdict } from './query-home';
 import { checkWorkstation } from './workstation-checks';
-import { assertOwnProcesses, sanitizeDescription } from '../common/sanitize-description';
 import { ManifestReceiver } from '../common/tree-manifest';
 import {
   enterPhase,
@@ -145,7 +141,7 @@ export class IncomingMigrations {
     const { pid } = ref;
     // Any delay before this line puts the tree's clocks behind, which can force `restore` to start a new shim.
     const clockOffsets = offsetsFrom(announced.clocks ?? NO_CLOCKS);
-    const capacityError = this.checkMemory('claim', pid, announced.rssBytes, request.source);
+    const capacityError = this.checkMemory('claim', pid, announced.rssBytes);
     if (capacityError !== undefined) return { ok: false, error: capacityError };
     // Serialize by PID, because a home node that timed out may send Prepare again.
     const prepared: Result<PrepareReply> = await this.prepareMutex
@@ -181,10 +177,10 @@ export class IncomingMigrations {
 
   /** A dry run of `prepare`. Reserves nothing, and does not connect to the home node's file server. */
   async consider(request: PrepareRequest__Output): Promise<Result<PrepareReply>> {
-    const { description, files, source } = request;
+    const { description, files } = request;
     const pid = description?.tree?.pid;
     if (description === null || pid === undefined) return refuse('request-without-tree');
-    const capacityError = this.checkMemory('whyFull', pid, description.rssBytes, source);
+    const capacityError = this.checkMemory('whyFull', pid, description.rssBytes);
     if (capacityError !== undefined) return { ok: false, error: capacityError };
     const admission = this.checkAdmission(request, description, pid);
     if (!admission.ok) return admission;
@@ -192,7 +188,7 @@ export class IncomingMigrations {
     if (!local.ok) return local;
     const takenReason = await whyGuestRecordTaken(this.agent.guests, pid);
     if (takenReason !== undefined) return refused(cannotAccept(this.agent.peers.self.name, pid, takenReason));
-    const arrivalFiles = await this.resolveFiles(pid, local.value, files && { ...files, token: '' }, source);
+    const arrivalFiles = await this.resolveFiles(pid, local.value, files && { ...files, token: '' });
     return arrivalFiles.ok ? ok({ needsHomeFiles: arrivalFiles.value === 'needs-home-files' }) : arrivalFiles;
   }
 
@@ -206,19 +202,14 @@ export class IncomingMigrations {
     return local.ok ? local : refused(cannotAccept(peers.self.name, pid, local.error));
   }
 
-  private checkMemory(
-    method: 'claim' | 'whyFull',
-    pid: number,
-    rssBytes: number,
-    source: number,
-  ): Refusal | undefined {
+  private checkMemory(method: 'claim' | 'whyFull', pid: number, rssBytes: number): Refusal | undefined {
     const { config, peers } = this.agent;
     const { totalBytes } = readMemory();
     // The arrival checks will refuse this tree. Until then, its reservation would block all other migrations.
     if (rssBytes > totalBytes) return undefined;
     const maxBytes = (config.limits.incoming_memory_percent / 100) * totalBytes;
     const capacityError = this.incomingMemory[method](
-      { pid, rssBytes, untrustedSource: peers.isTrusted(source) ? undefined : source },
+      { pid, rssBytes },
       maxBytes,
       this.postcopyClient.pendingBytes,
     );
@@ -251,7 +242,7 @@ export class IncomingMigrations {
     { pid, migrationId }: TreeRef__Output,
   ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
     const { name } = this.agent.peers.self;
-    const { generation, files, source } = request;
+    const { generation, files } = request;
     const admission = this.checkAdmission(request, description, pid);
     if (!admission.ok) return admission;
     const earlier = this.trees.get(pid);
@@ -268,20 +259,18 @@ export class IncomingMigrations {
       if (!allocation.ok) return allocation;
       this.incomingGpus.set(pid, allocation.value);
     }
-    return this.resolveFiles(pid, description, files, source);
+    return this.resolveFiles(pid, description, files);
   }
 
   private async resolveFiles(
     pid: number,
     description: TreeDescription__Output,
     files: PrepareRequest__Output['files'],
-    source: number,
   ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
     const arrivalFiles = await resolveArrivalFiles(
       this.agent,
       description,
       files,
-      source,
       this.incomingGpus.get(pid),
     );
     if (arrivalFiles.ok) return arrivalFiles;
@@ -303,8 +292,7 @@ export class IncomingMigrations {
     const fileServerNode = files === null || files.home === 0 ? undefined : files.home;
     const plan = {
       ...{ pid, generation, migrationId, directory, description, owner, program: undefined },
-      ...{ clockOffsets, sandbox, fileServerNode, isFromUntrusted: sandbox?.isConfined === true },
-      isOnUntrusted: this.agent.peers.self.isUntrusted === true,
+      ...{ clockOffsets, sandbox, fileServerNode },
     };
     if (program.length > 0) {
       const expected = {
@@ -389,16 +377,10 @@ export class IncomingMigrations {
     const tree = this.find(ref);
     if (tree === undefined) return notExpectedRefusal(this.agent.peers.self.name, ref.pid);
     if (tree.phase.name !== 'expected') return undefined; // a duplicate, or the migration was aborted
-    const { manifestReceiver, plan } = tree.phase;
+    const { manifestReceiver } = tree.phase;
     manifestReceiver.add(ref);
     const { manifest } = manifestReceiver;
     if (manifest === undefined) return undefined;
-    if (plan.isFromUntrusted === true)
-      assertOwnProcesses(manifest.description, {
-        pid: tree.pid,
-        pids: tree.processes,
-        node: tree.source,
-      });
     const images = await waitForImages(tree, manifest);
     await this.agent.failpoints.trigger('target-arrived');
     // The migration may have been aborted in the meantime, or the request may be a duplicate.
@@ -408,7 +390,6 @@ export class IncomingMigrations {
 
   private restore(tree: IncomingTree, expected: ExpectedPhase, images: ArrivedImages): void {
     const { plan, earlyShim } = expected;
-    const { isFromUntrusted = false } = plan;
     // The tree's clocks must not go backward. They normally advance by the duration of the migration, using
     // the offsets from Prepare. If those offsets would be behind the frozen tree's clocks, newer offsets and
     // therefore a new shim are needed.
@@ -416,30 +397,13 @@ export class IncomingMigrations {
     const clockOffsets = laterOffsets(plan.clockOffsets, frozenOffsets);
     const restoring: RestoringPhase = {
       name: 'restoring',
-      plan: {
-        ...plan,
-        ...images,
-        // A guest that waits for a withheld page can hold any kernel lock, and so block this agent.
-        mode: images.mode === 'postcopy' && !this.agent.peers.isTrusted(tree.source) ? 'copy' : images.mode,
-        description: isFromUntrusted
-          ? confineDescription(sanitizeDescription(images.description, plan.description), plan.description)
-          : images.description,
-        clockOffsets,
-      },
+      plan: { ...plan, ...images, clockOffsets },
       earlyShim,
       shim: undefined,
-      outcome: Promise.resolve().then(() =>
-        this.chargeSource(tree, () => this.restoreUntilPaused(tree, restoring, expected)),
-      ),
+      outcome: Promise.resolve().then(() => this.restoreUntilPaused(tree, restoring, expected)),
     };
     tree.processes = images.description.processes.map(({ pid }) => pid);
     enterPhase(tree, restoring);
-  }
-
-  // The restore outlives the request that starts it, and an untrusted source chooses the cost of the images.
-  private chargeSource<Value>({ source }: IncomingTree, work: () => Promise<Value>): Promise<Value> {
-    if (this.agent.peers.isTrusted(source) || source === this.agent.peers.self.id) return work();
-    return chargeUntilSettled(budgetOf({ id: source, isUntrusted: true }), work);
   }
 
   // Restores the tree. A failure is returned instead of thrown, and the home node receives the refusal in the
@@ -455,10 +419,9 @@ export class IncomingMigrations {
       const frozenCheck = await checkFrozenTree(this.agent, plan.description, frozen, usesLocalFiles);
       if (!frozenCheck.ok) return frozenCheck.error;
       const opened = [...confirmedRootOpened(rootOpened, plan.description, frozen), ...frozenCheck.value];
-      const inheritedLocks = plan.sandbox?.isConfined === true ? [] : frozen.locks; // real open files
       const handedFiles = [
         ...prepareInheritedFiles(tree.directory, opened),
-        ...inheritLockedFiles(tree.directory, inheritedLocks, this.agent.homeLocks.addressFor(tree.pid)),
+        ...inheritLockedFiles(tree.directory, frozen.locks, this.agent.homeLocks.addressFor(tree.pid)),
       ];
       const refusal = await restorePaused(this.agent, tree, restoring, handedFiles);
       if (tree.phase.name === 'paused') this.watchShim(tree, tree.phase);

@@ -49,6 +49,5 @@ function whyCannotMap({
 }: Pick<PrepareRequest__Output, 'files' | 'program'>): string | undefined {
   // Inside a user namespace, CRIU may not choose a PID in the guests' PID namespace.
   if (program.length === 0) return 'a mapped user can start programs here, but cannot bring running programs';
-  if (files === null) return 'the home node does not serve its files';
-  return files.confined ? 'the program has run on an untrusted node' : undefined;
+  return files === null ? 'the home node does not serve its files' : undefined;
 }

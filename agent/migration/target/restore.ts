@@ -1,7 +1,7 @@
 // Restores a process tree from its CRIU images on the target node. The shim, the helper that becomes the
 // tree's parent, runs CRIU and keeps the tree paused. At that point the tree is recorded on disk, but has not
 // run on this node yet.
-import { homeNode, ok, type Refusal, type Result } from '../../../proto';
+import { homeNode, ok, type Refusal, type Result, type TreeDescription__Output } from '../../../proto';
 import { cannotAccept, cannotMigrate, refusal, refused } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { explainFailure } from '../../platform/criu/criu';
@@ -22,7 +22,7 @@ import {
   type RestoringPhase,
 } from './incoming-tree';
 import type { GuestRecord, ChannelRecord } from '../../platform/daemon/record-store';
-import { arrivalHints, assertRecordFits } from './record-limits';
+
 import { connectSockets } from './connect-sockets';
 import {
   channelsAfterRestore,
@@ -60,6 +60,8 @@ type Dependencies = Pick<
 
 const RESTORE_TIMEOUT_MS = 120_000;
 const PAUSED_CHECK_TIMEOUT_MS = 3000; // shorter than the home node's RPC timeout
+const MAX_CODE_ADDRESSES = 2048;
+const MAX_OPEN_DIRECTORIES = 1024;
 
 /**
  * Starts the shim while the source freezes and dumps the tree. After a failure, another shim is started when
@@ -108,7 +110,7 @@ export async function restorePaused(
   }
   stepTimer.end('shim');
   announceLazyMemory(tree.pages, plan, agent.cgroups.path(`guests/${tree.pid}.${tree.generation}`));
-  const refusal = await runRestore(agent, plan, tree.source, shim, isAborted);
+  const refusal = await runRestore(agent, plan, shim);
   stepTimer.end('restore');
   if (refusal !== undefined) return refusal;
   const comparingFiles = hasOpenedHeldFiles(agent, plan);
@@ -128,7 +130,6 @@ export async function restorePaused(
   assignCapabilityCgroups(agent.cgroups, plan, restored);
   applyGuestLimits(agent.cgroups, plan);
   const record = buildGuestRecord(tree, plan, channels, notifyFilter);
-  assertRecordFits(record, agent.guests);
   agent.guests.writePaused(record);
   stepTimer.end('record');
   const members = tree.processes.flatMap((pid) => restored.get(pid) ?? []);
@@ -136,12 +137,11 @@ export async function restorePaused(
   return undefined;
 }
 
-// An untrusted source must not choose the paths that this node looks up.
 async function hasOpenedHeldFiles(
   { files, guestNamespace, table }: Dependencies,
-  { heldFiles = [], isFromUntrusted, owner, sandbox }: RestorePlan,
+  { heldFiles = [], owner, sandbox }: RestorePlan,
 ): Promise<boolean> {
-  if (isFromUntrusted === true || heldFiles.length === 0) return false;
+  if (heldFiles.length === 0) return false;
   const holder = sandbox === undefined ? guestNamespace.initPid : findNewHolder(table, sandbox);
   const user = owner.kind === 'user' ? owner.credentials : 'root';
   return holder !== undefined && findsSameFiles(files, user, rootOf(holder), heldFiles);
@@ -193,24 +193,15 @@ export async function checkStillPaused(node: string, tree: IncomingTree): Promis
 async function runRestore(
   agent: Dependencies,
   plan: RestorePlan,
-  source: number,
   shim: NativeLink,
-  isAborted: () => boolean,
 ): Promise<Refusal | undefined> {
   const { pid, description, directory, program, lazy, streams } = plan;
   const comm = description.processes[0]?.comm ?? '';
-  const prepared =
-    program === undefined
-      ? await prepareImages(
-          { plan, isLazy: lazy.length > 0, foreignPids: foreignPidsOf(agent, plan) },
-          source,
-          isAborted,
-        )
-      : undefined;
-  if (prepared !== undefined && 'refusal' in prepared) return cannotMigrate(pid, comm, prepared.refusal);
+  const prepared = program === undefined ? await prepareImages(plan, lazy.length > 0) : undefined;
+  if (prepared?.ok === false) return cannotMigrate(pid, comm, prepared.error);
   if (streams.length > 0) shim.sendEncoded(streams);
   const answer = shim.expect([FRAME.paused, FRAME.failed], RESTORE_TIMEOUT_MS);
-  if (prepared !== undefined) shim.send(FRAME.start, Buffer.from(prepared.start));
+  if (prepared !== undefined) shim.send(FRAME.start, prepared.value);
   if (program !== undefined) startLaunch(shim, pid, program);
   const frame = await answer;
   if (frame.type !== FRAME.failed) return undefined;
@@ -218,12 +209,6 @@ async function runRestore(
   return program === undefined
     ? refusal('criu-restore-failed', { pid, comm, error })
     : refusal('remote-launch-failed', { comm, node: agent.peers.self.name, error });
-}
-
-// A tainted tree that took the PID of another remote process would keep that process from returning home.
-function foreignPidsOf({ remoteTrees }: Dependencies, { pid, isFromUntrusted }: RestorePlan): number[] {
-  if (isFromUntrusted !== true) return [];
-  return remoteTrees.all().flatMap(({ record }) => (record.pid === pid ? [] : record.pids));
 }
 
 // Returns CRIU's own error, or the shim's message if CRIU did not start or had not yet written a log.
@@ -265,5 +250,19 @@ function buildGuestRecord(
     oomKillsBefore: readOomKills(),
     pids: processes,
     channels,
+  };
+}
+
+// Returns the facts that ease a guest's next migration. Truncation is safe: an unlisted code mapping adds this
+// node's CPU features to the tree's requirements, and an unlisted directory counts as a directory walk.
+function arrivalHints({
+  code,
+  cpuFeatures,
+  openDirectories,
+}: TreeDescription__Output): Pick<GuestRecord, 'codeAddresses' | 'cpuFeatures' | 'openDirectories'> {
+  return {
+    cpuFeatures,
+    codeAddresses: code.slice(0, MAX_CODE_ADDRESSES),
+    openDirectories: openDirectories.slice(0, MAX_OPEN_DIRECTORIES),
   };
 }

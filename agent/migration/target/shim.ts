@@ -68,12 +68,6 @@ export interface ShimPlan {
   readonly sandbox?: SandboxRecord | undefined;
   /** The node that serves the tree's files. Undefined means the tree's home node. */
   readonly fileServerNode?: number | undefined;
-  /**
-   * The tree has run on an untrusted node, so root must not grant any privileges based on their contents.
-   */
-  readonly isFromUntrusted?: boolean;
-  /** This node is untrusted, so the file server is restricted even if the tree is not yet tainted. */
-  readonly isOnUntrusted?: boolean;
   /** The files that root opens on the tree's behalf. Known once the images have arrived. */
   readonly handedFiles?: readonly InheritedFile[];
 }
@@ -193,18 +187,17 @@ function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
   return `guests/${pid}.${generation}/${description.processes[0]?.capabilities || 'none'}`;
 }
 
-// Tainted trees, mapped users and untrusted nodes may not signal the processes of other nodes. Root's filter only
-// guards mounts.
+// Mapped users may not signal the processes of other nodes. Root's filter only guards mounts.
 function planNotifyFilter(
-  { config, killRelay, peers }: Dependencies,
+  { config, killRelay }: Dependencies,
   { description: { processes, ppid, hasStandIn }, owner, sandbox }: ShimPlan,
 ): NotifyFilter | undefined {
-  const { hasFiles = false, isConfined = false, mappedUid } = sandbox ?? {};
+  const { hasFiles = false, mappedUid } = sandbox ?? {};
   const isUser = owner.kind === 'user';
   const calls = {
-    reportsKill: isUser && !isConfined && mappedUid === undefined && peers.self.isUntrusted !== true,
+    reportsKill: isUser && mappedUid === undefined,
     reportsFlock: isUser && hasFiles && readFlockDetection(config.paths.run) === 'filter',
-    guardsMounts: hasFiles && !isConfined, // Landlock denies a tainted tree's mounts
+    guardsMounts: hasFiles,
   };
   return killRelay.filterFor(calls, [standInPid(hasStandIn ? ppid : 0), ...processes.map(({ pid }) => pid)]);
 }
@@ -225,7 +218,6 @@ function planPayload(
     criu: program === undefined ? planCriu(agent, plan) : undefined,
     cgroup,
     sandboxHolder: sandbox && holderArgument(sandbox),
-    isConfined: sandbox?.isConfined,
     mappedUid: sandbox?.mappedUid,
     notifyFilter,
     channels: channels.filter(({ fd }) => fd >= 0).map(planChannel),

@@ -30,7 +30,7 @@ import type { TaskHostContext } from './task-generation';
 import type { ServiceBinding } from '../../cluster/rpc/handlers';
 import type { Journal } from '../../platform/daemon/log';
 import { NumberSet } from '../../../proto/number-set';
-import { taskNodeSets } from '../../cluster/rpc/untrusted-placement';
+import { taskNodeSets } from '../../cluster/rpc/worker-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { terminalName } from '../../platform/linux/terminal';

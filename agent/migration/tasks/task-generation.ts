@@ -4,8 +4,7 @@
 import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
 import { decodeRefusal } from '../../../proto/errors';
 import { foreignGroupReason, foreignUserReason } from '../../cluster/rpc/peer-authorization';
-import { budgetOfUser } from '../../cluster/rpc/peer-budget';
-import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
+import { workerTargetRefusal } from '../../cluster/rpc/worker-placement';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { TaskHost } from './task-host';
 import { openTaskLink, type TaskLink } from './task-link';
@@ -58,13 +57,10 @@ export class TaskGeneration {
     const ownerReason = foreignUserReason(start, target?.owner) ?? foreignGroupReason(start, target?.owner);
     this.obstacle =
       ownerReason === undefined
-        ? target && untrustedTargetRefusal(hostContext.peers, target, { kind: 'task' })
+        ? target && workerTargetRefusal(hostContext.peers, target, 'task')
         : refuse('task-user-not-accepted', { restriction: ownerReason }).error;
-    // The gate charges another node for its messages.
-    const budget = node === hostContext.peers.self.id ? budgetOfUser(start.uid) : undefined;
     this.link = openTaskLink(hostContext.peers, hostContext.localHost, node, {
-      receive: (message) =>
-        budget === undefined ? this.receive(message) : budget.measure(() => this.receive(message), 0),
+      receive: (message) => this.receive(message),
       onLost: (message) => this.handleLinkLoss(message),
       freeBytes: listener.freeBytes,
     });

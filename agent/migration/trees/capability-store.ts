@@ -7,7 +7,6 @@ import { decodeSets, encodeSets, setsOfUser, type CapabilityRecord } from '../..
 import {
   applyChanges,
   hasCapability,
-  untrustedChoiceOf,
   type CapabilityName,
   type CapabilitySets,
   type SetChange,
@@ -80,7 +79,6 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   /**
    * @param nodes returns the IDs of all nodes
    * @param isMigrating returns whether a process is frozen or about to be, so that its cgroup must not change
-   * @param isOptedInByAdmin returns whether `untrusted.users` lists a UID
    * @param isHomeGpuInReach returns whether a process runs on its home node, and that node has a GPU
    * @param homeUidOf translates a mapped user's local UID, because a record migrates with its process
    */
@@ -89,7 +87,6 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     private readonly nodes: () => readonly number[],
     private readonly isMigrating: (process: NodeProcess) => boolean,
     private readonly autoMigration: AutoMigrationPolicy,
-    private readonly isOptedInByAdmin: (uid: number) => boolean,
     private readonly isHomeGpuInReach: (process: NodeProcess) => boolean = () => false,
     private readonly homeUidOf: (uid: number) => number = (uid) => uid,
   ) {
@@ -146,18 +143,6 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return this.permissions(process).mayMigrate;
   }
 
-  /**
-   * Returns whether these processes may run on an untrusted node. The result guides this node's scheduler;
-   * the home node makes the binding decision (prepare-target.ts).
-   */
-  hasUntrustedOptIn(processes: readonly NodeProcess[]): boolean {
-    if (processes.some(({ uid }) => uid === 0)) return false;
-    const choice = untrustedChoiceOf(processes.map((process) => this.sets(process)));
-    return choice === 'undecided'
-      ? processes.every(({ uid }) => this.isOptedInByAdmin(uid))
-      : choice === 'opted-in';
-  }
-
   /** Returns whether one of these processes might use its home node's GPU, and must not leave automatically. */
   mightUseHomeGpu(processes: readonly NodeProcess[]): boolean {
     return processes.some(
@@ -190,7 +175,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   }
 
   /** Parses the changes of one command line, and applies them to a lock and to node sets. */
-  parseChanges(
+  private parseChanges(
     changes: CapabilityRequest__Output['changes'],
     { locked, nodes }: Pick<RecordFlags, 'locked' | 'nodes'>,
   ): Result<ParsedChanges> {

@@ -30,8 +30,6 @@ const LIMIT_NAMES =
 interface Change {
   readonly name: string;
   readonly message: AttributeChange;
-  /** A tree that has run on an untrusted node loses such a value when the tree migrates. */
-  readonly isPrivileged: boolean;
   /** With such a value, the guest could escape the idle priority on a workstation. */
   readonly isRealTime: boolean;
 }
@@ -71,13 +69,10 @@ async function applyChanges(
   { pid, outerPid, stat }: NodeProcess,
   requested: readonly Change[],
 ): Promise<Outcome> {
-  const { user, sandbox } = record;
+  const { user } = record;
   if (user === undefined) return { refusal: refusal('owner-unknown') };
   const isIdle = agent.cgroups.isIdleGuest(`guests/${record.pid}.${record.generation}`);
-  const allowed = requested.filter(
-    ({ isPrivileged, isRealTime }) =>
-      !(isPrivileged && sandbox?.isConfined === true) && !(isRealTime && isIdle),
-  );
+  const allowed = requested.filter(({ isRealTime }) => !(isRealTime && isIdle));
   const process = { outerPid, startTicks: stat.startTicks, uid: user.uid };
   const request = { process, gid: user.gid, changes: allowed.map(({ message }) => message) };
   let results: readonly TargetResult[];
@@ -110,20 +105,18 @@ function listChanges({ nice, policy, priority = 0, oomScoreAdj, limits = [] }: A
           ...(hard === undefined ? {} : { hard: Number(hard) }),
         },
       },
-      isPrivileged: false, // the helper sets limits with only the user's privileges
       isRealTime: whyNotIdle(hardLimits, []) !== undefined,
     };
   });
   if (policy !== undefined) {
     const isRealTime = whyNotIdle([], [policy]) !== undefined;
     const message = { policy: { policy, priority } };
-    changes.push({ name: 'scheduling policy', message, isPrivileged: isRealTime, isRealTime });
+    changes.push({ name: 'scheduling policy', message, isRealTime });
   }
-  if (nice !== undefined)
-    changes.push({ name: 'nice value', message: { nice }, isPrivileged: nice < 0, isRealTime: false });
+  if (nice !== undefined) changes.push({ name: 'nice value', message: { nice }, isRealTime: false });
   if (oomScoreAdj !== undefined) {
     const message = { oomScoreAdj };
-    changes.push({ name: 'oom_score_adj', message, isPrivileged: oomScoreAdj < 0, isRealTime: false });
+    changes.push({ name: 'oom_score_adj', message, isRealTime: false });
   }
   return changes;
 }

@@ -9,10 +9,7 @@ import { encodeFrame, FRAME, isEndToEnd, isStateFrame, type ReceivedFrame } from
 import type { NativeLink } from '../../platform/native/native-link';
 import type { GuestRecord, SandboxRecord } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
-import { RelayWindow } from './relay-window';
 
-/** Sizes the queue for the shim. More channels with full windows only cause a retransmission. */
-const BUSY_CHANNELS = 4;
 /** More end frames than any tree has channels and processes. */
 const MAX_DEFERRED_FRAMES = 4096;
 const SHIM_TIMEOUT_MS = 10_000;
@@ -55,8 +52,6 @@ export class Guest extends EventEmitter<GuestEvents> {
   exitPeakBytes = 0;
   /** True if the shim's frames are being dropped until post-copy has succeeded. */
   private isWithholding = false;
-  /** The user controls the deputies, so their flow control does not limit the frames for the shim. */
-  private readonly toShim: RelayWindow;
   /** The awakeMs() time since which no relay has been attached; undefined while a relay is attached. */
   detachedSinceMs: number | undefined = awakeMs();
   /** True if the tree is frozen because its home node is unreachable, and not for a migration. */
@@ -76,7 +71,6 @@ export class Guest extends EventEmitter<GuestEvents> {
     private readonly killCheck?: KillCheck,
   ) {
     super();
-    this.toShim = new RelayWindow(shim, BUSY_CHANNELS, () => this.detachRelay());
     shim.on('frame', (frame) => {
       if (frame.type === FRAME.failed) this.emit('lost', 'CRIU failed to resume the process');
       else if (frame.type === FRAME.status) this.onStatus(frame);
@@ -108,7 +102,7 @@ export class Guest extends EventEmitter<GuestEvents> {
     this.hasLostDeputy = false;
     relay.on('frame', (frame) => {
       if (frame.type === FRAME.lease && !this.isRestartable) this.markRestartable();
-      if (this.relay === relay && isEndToEnd(frame)) this.toShim.forward(frame);
+      if (this.relay === relay && isEndToEnd(frame)) this.shim.forward(frame);
     });
     relay.on('drain', () => this.shim.resume());
     relay.on('close', () => this.onRelayClosed(relay));

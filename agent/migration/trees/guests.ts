@@ -300,7 +300,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     const strays = this.orphansOf({ pid, generation }, treePids);
     if (strays.length === 0 || treePids.length === 0 || guest === undefined) return;
     const { isSuspended: _isSuspended, postcopySource: _memory, ...record } = guest.record;
-    // Each visit can leave a record, and an untrusted node chooses the lengths of the tree's lists.
+    // Each visit can leave a record, so the record omits the long lists.
     const emptied = { channels: [], openDirectories: [], codeAddresses: [] };
     const leftRecord = { ...record, ...emptied, generation: -generation };
     this.recordStore.write(keyOf(leftRecord), leftRecord); // write the record before populating the cgroup
@@ -319,25 +319,12 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   // Polls until the last left-behind process has exited, and then cleans up.
-  private trackLeftBehind(record: GuestRecord, wasKilled = false): void {
-    const { pid, generation, comm } = record;
+  private trackLeftBehind(record: GuestRecord): void {
+    const { pid, generation } = record;
     const name = `${pid}.${generation}`;
     this.leftBehind.set(name, { record, isSuspended: false });
-    const mustKill = !wasKilled && this.hasOutlivedConfinedSandbox(record);
-    if (mustKill) {
-      this.journal.add(
-        'error',
-        `the tainted processes that ${pid} (${comm}) left behind were killed: their sandbox has ended`,
-      );
-      Cgroups.kill(this.cgroupOf(record)).catch((error: unknown) =>
-        this.log.warn({ pid, error: String(error) }, 'a killed guest has not exited yet'),
-      );
-    }
     if (unlessOutOfDescriptors(() => this.isPopulated(record)) !== false)
-      return void setTimeout(
-        () => this.trackLeftBehind(record, wasKilled || mustKill),
-        EMPTY_POLL_INTERVAL_MS,
-      ).unref();
+      return void setTimeout(() => this.trackLeftBehind(record), EMPTY_POLL_INTERVAL_MS).unref();
     this.leftBehind.delete(name);
     this.recordStore.remove(keyOf(record));
     this.removeCgroup(record);
@@ -405,23 +392,9 @@ export class Guests extends EventEmitter<GuestsEvents> {
     }
     if (isNew) attempt(() => this.recordStore.write(guest.record.pid, guest.record)); // the disk may be full
     setTimeout(() => {
-      if (isEmpty)
-        guest.relinkRemainingDeputies(); // the deputies have had one interval to end
-      else if (this.guests.get(guest.record.pid) === guest && this.hasOutlivedConfinedSandbox(guest.record))
-        guest.emit('broken', 'only children of the tainted tree were left, and their sandbox has ended');
+      if (isEmpty) guest.relinkRemainingDeputies(); // the deputies have had one interval to end
       this.endWhenEmpty(guest);
     }, EMPTY_POLL_INTERVAL_MS).unref();
-  }
-
-  // The home node ends a tainted tree's sandbox soon after the tree has ended or left. The remaining processes
-  // must end too, or an untrusted node's code would stay on this node for good.
-  private hasOutlivedConfinedSandbox(record: GuestRecord): boolean {
-    const { sandbox } = record;
-    const check = (): boolean =>
-      sandbox?.isConfined === true &&
-      this.findHelperFailure(sandbox, false) !== undefined &&
-      this.isPopulated(record);
-    return unlessOutOfDescriptors(check) === true;
   }
 
   /** Records that the home node has no deputy of the guest left; see `endWhenEmpty`. */

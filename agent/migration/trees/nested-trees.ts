@@ -38,16 +38,6 @@ export function hasForeignPid(
   return enclosingGuestOf(agent, process)?.record.pids.includes(process.pid) === false;
 }
 
-/** Returns whether the tree with this root runs on an untrusted node, or has run on one. */
-export function isTainted(
-  agent: Pick<AgentContext, 'guests' | 'cgroups' | 'peers'>,
-  root: TreeProcess,
-): boolean {
-  return (
-    agent.peers.self.isUntrusted === true || guestRootedAt(agent, root)?.record.sandbox?.isConfined === true
-  );
-}
-
 /**
  * Returns whether a guest forked the process on this node, so that the process can migrate as the root of a
  * nested tree.

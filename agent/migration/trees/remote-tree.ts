@@ -31,7 +31,6 @@ import {
   type NativeSockets,
 } from '../../platform/native/native-sockets';
 import type { AppendedFiles, RemoteWriter } from '../../platform/native/open-files';
-import { budgetOfUser } from '../../cluster/rpc/peer-budget';
 import type { Peers } from '../../cluster/rpc/peers';
 import {
   attempt,
@@ -47,7 +46,6 @@ import { msUntilNodeDead } from '../protocol/in-doubt';
 import { msUntilRestart, type LeaseView } from '../protocol/lease';
 import type { RelayBarriers } from '../sandbox/tree-barriers';
 import { BarrierQueue } from './barrier-queue';
-import { RelayWindow } from './relay-window';
 import { formatBytes, formatMs } from '../../../scheduler/state/format';
 
 const INITIAL_RETRY_DELAY_MS = 100;
@@ -99,7 +97,6 @@ interface RemoteTreeEvents {
 /** The deputies and the relay of one migrated process tree. */
 export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements RemoteWriter {
   private readonly deputies = new Map<number, NativeLink>();
-  private readonly windows = new WeakMap<NativeLink, RelayWindow>();
   private readonly keptAppendChannels = new WeakMap<NativeLink, Set<number>>();
   /** The deputies that have been sent FRAME.nodeSilent since the relay was last up. */
   private warnedDeputies = new WeakSet<NativeLink>();
@@ -132,7 +129,6 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private parentSignal:
     { readonly sequence: number; readonly signal: number; readonly isDone: boolean } | undefined;
   private isOrphanReported = false;
-  private hasTaintedRootEnded = false;
   private joined = false;
   private retryMs = INITIAL_RETRY_DELAY_MS;
   private retryTimer: NodeJS.Timeout | undefined;
@@ -173,7 +169,6 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     private readonly log: Logger,
   ) {
     super();
-    this.on('ended', (pid) => this.endTerminalInputIfRoot(pid));
   }
 
   /**
@@ -292,16 +287,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   private registerDeputy(pid: number, deputyLink: NativeLink): void {
     this.deputies.set(pid, deputyLink);
-    const channelCount = this.record.channels.filter((channel) => channel.pid === pid).length;
-    this.windows.set(
-      deputyLink,
-      new RelayWindow(deputyLink, channelCount, () => this.resynchronize(deputyLink)),
-    );
     const cgroup = readCgroupPath(this.outerPid(pid));
     const user = readStatus(this.outerPid(pid))?.uid;
     if (cgroup !== undefined && user !== undefined) this.deputyCgroups.set(pid, { cgroup, user });
-    const budget = user === undefined ? undefined : budgetOfUser(user);
-    if (budget !== undefined) deputyLink.chargeTo(budget);
     if (isInOtherNetworkNamespace(this.outerPid(pid)))
       deputyLink.send(
         FRAME.holderTimeout,
@@ -314,27 +302,14 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       // If the deputy is still alive, a later call reconnects. A broken connection must not kill the program.
       if (!this.closed && !isDeputy(this.outerPid(pid))) void this.onDeputyExit(pid);
     });
-    if (this.hasTaintedRootEnded) deputyLink.send(FRAME.rootEnded);
     if (this.joined) this.linkDeputy(deputyLink);
     else if (this.record.suspension !== undefined) this.warnDeputies();
-  }
-
-  // A deputy has missed frames. After a reconnection, the shim retransmits what is missing.
-  private resynchronize(deputyLink: NativeLink): void {
-    if (this.joined) this.relay?.close();
-    else deputyLink.send(FRAME.unlink);
-  }
-
-  // Excludes the deputies whose window has overflowed, so that endless reconnections queue nothing for them.
-  private get readingDeputies(): NativeLink[] {
-    return [...this.deputies.values()].filter((link) => this.windows.get(link)?.hasOverflowed !== true);
   }
 
   // Tells a deputy that the relay is up. After a restart from a checkpoint, the deputy first rewinds its
   // streams. A deputy that has already rewound ignores the repeated frame.
   private linkDeputy(link: NativeLink): void {
-    const { checkpoint, restarted, taint } = this.record;
-    if (taint !== undefined) link.send(FRAME.tainted);
+    const { checkpoint, restarted } = this.record;
     // A job's departure images are older than its first deputies, which must keep the streams from the start.
     if (checkpoint?.version === 0) sendRetention(link, this.holdsOutput() ? 'hold' : 'keep');
     if (restarted !== undefined)
@@ -430,20 +405,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    * then run to read the exit status, or the tree would never end.
    */
   takeContinued(pid: number, stopId: number): boolean {
-    if (this.exitStatuses.has(pid) && this.record.taint === undefined) return true;
+    if (this.exitStatuses.has(pid)) return true;
     if (this.continuedStops.get(pid) !== stopId) return false;
     this.forwardedStops.delete(pid); // forward the stop again if the deputy stays stopped
     return this.continuedStops.delete(pid);
-  }
-
-  /**
-   * Returns whether a stopped deputy must be killed so that the tree can end. An untrusted node must not undo the
-   * user's SIGSTOP, so the deputy of a tainted tree cannot be continued to read its guest's exit status. After a
-   * normal exit, the deputy is kept, because a job that was stopped with Ctrl-Z would lose output.
-   */
-  mustKillIfStopped(pid: number): boolean {
-    const { taint, pids, pid: root } = this.record;
-    return taint !== undefined && !pids.includes(root) && isSignalExit(this.exitStatuses.get(pid));
   }
 
   /** Whether the relay is up, and has not carried the news that the root's parent has exited. */
@@ -473,10 +438,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       );
   }
 
-  // An untrusted node must not undo the user's SIGSTOP.
   private recordContinued({ payload }: ReceivedFrame): void {
     const { pid, stopId } = decodeControl('DeputyStop', payload);
-    if (this.record.taint === undefined) this.continuedStops.set(pid, stopId);
+    this.continuedStops.set(pid, stopId);
   }
 
   // FRAME.stopped reports that the guest has stopped, and makes the deputy stop too. An already stopped
@@ -488,10 +452,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return readStat(this.outerPid(pid))?.state === 'T';
   }
 
-  // An untrusted node must not take a deputy out of the group that the user's shell stops or kills.
   private acceptLeader({ payload }: ReceivedFrame): boolean {
-    const { pid, taint } = this.record;
-    if (taint !== undefined || decodeControl('RootLeadership', payload).pid !== pid) return false;
+    const { pid } = this.record;
+    if (decodeControl('RootLeadership', payload).pid !== pid) return false;
     const outerPid = this.outerPid(pid);
     this.hasCopiedGroup ||= (readStat(outerPid)?.pgrp ?? outerPid) !== outerPid;
     return true;
@@ -545,7 +508,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.relay = undefined;
     this.toGuest.clear();
     this.toDeputies.clear();
-    if (this.joined) for (const deputyLink of this.readingDeputies) deputyLink.send(FRAME.unlink);
+    if (this.joined) for (const deputyLink of this.deputies.values()) deputyLink.send(FRAME.unlink);
     this.joined = false;
     this.unpauseDeputies();
     relay?.close();
@@ -602,9 +565,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    * suspended to disk are known, so its deputies perform all default actions, and respect its handlers.
    */
   warnDeputies(): void {
-    const reading = new Set(this.readingDeputies);
     for (const [pid, deputyLink] of this.deputies) {
-      if (!reading.has(deputyLink) || this.warnedDeputies.has(deputyLink)) continue;
+      if (this.warnedDeputies.has(deputyLink)) continue;
       const handled = this.record.suspension?.handledSignals[pid];
       const mask = handled === undefined ? ENDING_SIGNALS : ~(handled | HARMLESS_SIGNALS) >>> 0;
       deputyLink.send(FRAME.nodeSilent, encodeControl('LocalSignals', { mask }));
@@ -734,7 +696,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (frame.type === FRAME.stopped && this.isDeputyStopped(frame)) return;
     if (frame.type === FRAME.leader && !this.acceptLeader(frame)) return;
     if (frame.type === FRAME.exit) this.recordExit(frame);
-    for (const deputyLink of this.receivers(frame)) this.windows.get(deputyLink)?.forward(frame);
+    for (const deputyLink of this.receivers(frame)) deputyLink.forward(frame);
   }
 
   private onRefused(relay: RelaySocket, frame: ReceivedFrame): void {
@@ -757,7 +719,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.disconnectedSinceMs = undefined;
     this.retryMs = INITIAL_RETRY_DELAY_MS;
     this.relay?.send(FRAME.deputies, encodeControl('DeputyList', { pids: this.record.pids }));
-    for (const deputyLink of this.readingDeputies) this.linkDeputy(deputyLink);
+    for (const deputyLink of this.deputies.values()) this.linkDeputy(deputyLink);
     this.offerLease();
     if (this.isReplayBufferFull) this.emit('full');
   }
@@ -794,16 +756,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private recordExit(frame: ReceivedFrame): void {
     const { pid, waitStatus } = decodeControl('ProcessStatus', frame.payload);
     this.exitStatuses.set(pid, waitStatus);
-    this.endTerminalInputIfRoot(pid);
     for (const { key } of this.appendChannelsOf(pid)) if (this.appended.has(key)) this.leaveAppended(key);
-  }
-
-  // A child's deputy may relay the terminal, and an untrusted node need not report that child's exit. The node
-  // would then read what the user types for the next program.
-  private endTerminalInputIfRoot(pid: number): void {
-    if (pid !== this.record.pid || this.record.taint === undefined || this.hasTaintedRootEnded) return;
-    this.hasTaintedRootEnded = true;
-    for (const deputyLink of this.deputies.values()) deputyLink.send(FRAME.rootEnded);
   }
 
   private holderOf(channel: number): number | undefined {

@@ -82,11 +82,6 @@ export class RemoteTrees {
    * Requests an immediate checkpoint of a tree, as when its replay buffers are full. Set by the checkpoint module.
    */
   requestCheckpoint: (pid: number) => void = () => undefined;
-  /**
-   * Called with the record that is about to taint a tree. An exception prevents the commit. Set by the checkpoint
-   * module.
-   */
-  beforeTaint: (record: HomeRecord) => void = () => undefined;
   /** Called before the deputies of a lost tree are killed. Must not throw. Set by the checkpoint module. */
   beforeLoss: (tree: RemoteTree, reason: string) => void = () => undefined;
   /** Called after the commit of a launch, migration or restart. Must not throw. Set by the job accounting. */
@@ -259,7 +254,6 @@ export class RemoteTrees {
     const previous = this.trees.get(record.pid)?.record;
     if (!mayCommit(previous, plan))
       throw new Error(`the record of ${record.pid} changed during the migration`);
-    if (record.taint !== undefined && previous?.taint === undefined) this.beforeTaint(record);
     const tree = this.commit({
       ...record,
       startTicks: previous?.startTicks ?? readStartTicks(record),
@@ -569,10 +563,8 @@ export class RemoteTrees {
 
   private publishTotals(record: HomeRecord, { usage, fileRoundTrips }: Outcome__Output): void {
     this.onRootEnded(record, usage);
-    // The count of a migrated tree covers only a part of the run. An untrusted node could use false counts to
-    // attract or repel the programs of other users.
-    if (fileRoundTrips !== null && record.nmigs === 0 && record.taint === undefined)
-      this.onRoundTrips(record.pid, fileRoundTrips.count);
+    // The count of a migrated tree covers only a part of the run.
+    if (fileRoundTrips !== null && record.nmigs === 0) this.onRoundTrips(record.pid, fileRoundTrips.count);
   }
 
   /**

@@ -6,7 +6,7 @@ import { ownerUid } from '../../../proto';
 import { readStat } from '../../platform/linux/proc/proc';
 import { SENTINEL_COMM, type ProcessTable } from '../../platform/linux/process-table';
 import { sendSignals } from '../../platform/native/procctl';
-import { killDeputy, type RemoteTrees } from './remote-trees';
+import type { RemoteTrees } from './remote-trees';
 
 const SIGNAL_TIMEOUT_MS = 5_000;
 // Each SIGCONT costs a helper, and a user can stop thousands of deputies again and again.
@@ -51,9 +51,10 @@ export class StoppedDeputies {
         if (count < MAX_CONTINUES_PER_USER_AND_POLL && tree.takeContinued(processPid, sample.stopId)) {
           continues.set(uid, count + 1);
           this.continueDeputy(outerPid);
-        } else if (tree.mustKillIfStopped(processPid)) killDeputy(tree, processPid);
-        // runs at every poll, so that a stop is sent again after the relay reconnects
-        else tree.forwardStop(processPid, sample.stopId, sample.withGroup);
+        } else {
+          // runs at every poll, so that a stop is sent again after the relay reconnects
+          tree.forwardStop(processPid, sample.stopId, sample.withGroup);
+        }
       }
     }
   }

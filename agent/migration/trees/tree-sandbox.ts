@@ -21,8 +21,6 @@ export interface TreeSandbox {
   readonly sandboxHolder: string;
   /** The path of the guest's cgroup. */
   readonly freezer: string;
-  /** For a tainted guest, the address of the process that starts the dumps. Must match native/shim/main.c. */
-  readonly dumpLauncher: string | undefined;
   /** False if the sandbox provides only the home node's network. */
   readonly hasFiles: boolean;
   /** The process's credentials. A dump checks them again once the tree is frozen. */
@@ -43,8 +41,6 @@ export function sandboxOf(
         sandboxHolder: holderArgument(guest.sandbox),
         hasFiles: guest.sandbox.hasFiles,
         freezer: agent.guests.cgroupOf(guest),
-        dumpLauncher:
-          guest.sandbox.isConfined === true ? `krg-dump-launch.${guest.pid}.${guest.generation}` : undefined,
         owner: toOwner(treeUser([status]).user),
       };
 }

@@ -44,11 +44,9 @@ const EXECUTE_BITS = 0o111;
 // A data file that lay directly in a temporary directory never had a protected path. Its ghost stays below that
 // directory, also in later restores, so a file from /dev/shm stays in memory.
 const TEMP_FILE_PATTERN = /^(\/(?:dev\/shm|tmp|var\/tmp)\/)(?:krg-[0-9a-f]{16}-ghosts\/)?[^/]+$/;
-// A tainted tree has no access to its user's ghost directory, and sees only its own files in this directory.
-const TAINTED_DIRECTORY = '/var/tmp/';
 
-/** The files that a restored tree sees: this node's, a file server's, or a restricted file server's. */
-export type FileView = 'local' | 'served' | 'restricted';
+/** The files that a restored tree sees: this node's, or a file server's. */
+type FileView = 'local' | 'served';
 
 /**
  * Renames the ghosts in images that are about to be restored, and makes `user` their owner. `user` is null
@@ -70,8 +68,7 @@ export async function renameGhosts(
     if (user !== 'root' && !(await chownGhost(user, join(directory, `ghost-file-${ghost.toString(16)}.img`))))
       return unreadableReason(nameOf(file, readImage(join(directory, FILES))));
   if (view === 'local') makeGhostDirectory(user); // otherwise the file server's node has created the directory
-  const parent = view === 'restricted' ? TAINTED_DIRECTORY : ghostDirectoryOf(user);
-  changeImage(directory, FILES, (image) => withNewNames(image, ghosts, parent));
+  changeImage(directory, FILES, (image) => withNewNames(image, ghosts, ghostDirectoryOf(user)));
   return undefined;
 }
 

@@ -1,15 +1,7 @@
 // Edits the process groups and sessions in CRIU's pstree image before a restore. A group or session leader
 // can be outside the migrating process tree. The field numbers are those of pstree_entry in CRIU's
 // images/pstree.proto. Also finds the PIDs that a restore of the image would occupy.
-import {
-  changeEntries,
-  changeImage,
-  eachEntry,
-  entriesOf,
-  fieldsOf,
-  numberIn,
-  withFields,
-} from './image-format';
+import { changeEntries, changeImage, entriesOf, numberIn, withFields } from './image-format';
 
 export const PSTREE_FIELD = { pid: 1, group: 3, session: 4 } as const;
 
@@ -37,27 +29,4 @@ export function withShimSession(image: Buffer, shimPid: number): Buffer {
     const matches = externalIds.filter(({ field, id }) => numberIn(entry, field) === id);
     return withFields(entry, new Map(matches.map(({ field }) => [field, shimPid])));
   });
-}
-
-/**
- * Returns one of `pids` that pstree.img uses for a process, zombie, thread, process group or session. The
- * root's group and session do not count if the session is external, because CRIU then substitutes its own.
- *
- * @throws if a field is not a plain number. CRIU writes no packed list of threads, but would accept one.
- */
-export function findClaimedPid(image: Buffer, pids: ReadonlySet<number>): number | undefined {
-  const { pid, group, session } = PSTREE_FIELD;
-  let root: ReadonlyMap<number, number> | undefined;
-  for (const { message } of eachEntry(image)) {
-    // Like CRIU, use the low 32 bits of a number, and the last value of a duplicated field.
-    const ids = fieldsOf(message).map(({ number, value }) => {
-      if (typeof value !== 'bigint') throw new Error(`field ${number} of pstree.img is not a number`);
-      return [number, Number(BigInt.asUintN(32, value))] as const;
-    });
-    root ??= new Map(ids);
-    const externalFields: number[] = root.get(session) === root.get(pid) ? [] : [group, session];
-    for (const [field, id] of ids)
-      if (pids.has(id) && !(externalFields.includes(field) && id === root.get(field))) return id;
-  }
-  return undefined;
 }

@@ -152,20 +152,6 @@ export interface WrittenFile {
   readonly sizeBytes: number;
 }
 
-/**
- * Checks the images that list a tainted checkpoint's files. The main thread parses them for every checkpoint, whose
- * rate an untrusted node can influence. The limits allow for several thousand files.
- *
- * @throws if an image is too large
- */
-export function assertSmallFileLists(directory: string): void {
-  for (const [name, maxBytes] of [
-    [FILES, 1 << 20],
-    [REMAPS, 64 << 10],
-  ] as const)
-    if (existsSync(join(directory, name))) readImage(join(directory, name), maxBytes);
-}
-
 /** Lists the files that are open for writing, without duplicates. Deleted files are excluded. */
 export function writtenFiles(directory: string): WrittenFile[] {
   return filesOpenFor(directory, (flags) => (flags & O_ACCMODE) !== 0);

@@ -43,8 +43,6 @@ export interface SandboxDumpOptions {
   readonly sandboxHolder: string;
   /** The cgroup in which the tree is frozen. */
   readonly freezer: string;
-  /** For a tainted tree, the address of the process that starts the dump (native/lib/dump-launcher.h). */
-  readonly dumpLauncher: string | undefined;
 }
 
 /** One CRIU process, which the constructor starts. */
@@ -84,7 +82,6 @@ export class CriuWorker {
       ...(outsider === undefined ? [] : ['--outsider', outsider]),
       ...['--user', formatOwner(owner)],
       ...(sandbox === undefined ? [] : ['--freezer', sandbox.freezer, '--sandbox', sandbox.sandboxHolder]),
-      ...(sandbox?.dumpLauncher === undefined ? [] : ['--launcher', sandbox.dumpLauncher]),
       '--',
       ...command,
       ...(sandbox === undefined ? [] : VALIDATE_BY_SIZE),

@@ -1,4 +1,4 @@
-// Writes files in the background, for data that an untrusted node can change at will. A write to a busy disk can
+// Writes files in the background, for data that other nodes report. A write to a busy disk can
 // take seconds, which must not block the main thread. Only for data that the agent can learn again, because a
 // crash or a disk error loses the write.
 import { rm } from 'node:fs/promises';

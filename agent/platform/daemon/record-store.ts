@@ -8,9 +8,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync } f
 import { join } from 'node:path';
 import { hasBackgroundWrite, replaceFileLater } from './background-writes';
 import { replaceFile, syncDirectory } from './replace-file';
-import type { Export } from '../../../proto/generated/control';
 import type { Owner, CgroupLimits__Output, ProcessRelations, TreeUsage__Output } from '../../../proto';
-import type { UntrustedChoice } from '../../../proto/capabilities';
 import type { NodeSets } from '../../../proto/node-sets';
 
 /**
@@ -169,25 +167,6 @@ export interface FileServerSavepoint {
   readonly savepoint: number;
 }
 
-/**
- * The home node's record of a tree that has run on an untrusted node. Nothing that the tree or its remote
- * node reports changes these values. See agent/migration/trees/taint.ts.
- */
-export interface Taint {
-  /** The name of the first untrusted node on which the tree ran. */
-  readonly node: string;
-  /** The tree's working directories and open files before the tree reached that node. Never changes. */
-  readonly exportedPaths: readonly Export[];
-  /** A random ID that marks the temporary files which the tree creates, so that later servers export them. */
-  readonly treeId?: string | undefined;
-  /** The user's lock, node sets and opt-in, for the tree as a whole. */
-  readonly locked: boolean;
-  readonly nodes: NodeSets;
-  readonly choice: UntrustedChoice;
-  /** The capability cgroup name of each process, by PID. Absent in a record from an earlier version. */
-  readonly capabilities?: Readonly<Record<number, string>>;
-}
-
 /** A tree that runs nowhere, because the tree is suspended to the home node's disk. */
 export interface SuspensionRecord {
   readonly directory: string;
@@ -234,8 +213,6 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   readonly channels: readonly ChannelRecord[];
   /** The home node, followed by the target of each commit. */
   readonly visited: readonly number[];
-  /** The processes without a deputy that took part in the last migration. Guests forked these processes. */
-  readonly forkedPids?: readonly number[];
   /**
    * The credentials and hard resource limits with which the tree last migrated. No restore gets more. If
    * `owner` is missing, the tree cannot be restored.
@@ -269,8 +246,8 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   readonly checkpoint?: CheckpointRecord;
   /** Set while this generation exists only as images. `node` is then the home node. */
   readonly suspension?: SuspensionRecord;
-  /** Set by the commit that first places the tree on an untrusted node, and never removed. */
-  readonly taint?: Taint;
+  /** Only in a record of krg 0.1: the tree has run on this untrusted node, and so must not move or fail over. */
+  readonly taint?: { readonly node: string };
   /**
    * The generation that may run only while the home node renews its lease. See
    * agent/migration/protocol/lease.ts.
@@ -309,8 +286,6 @@ export interface SandboxRecord {
   /** False if the guest uses this node's own files. */
   readonly hasFiles: boolean;
   readonly hasNetwork: boolean;
-  /** True if the sandbox isolates one tainted tree from this node (native/lib/confine-guest.h). */
-  readonly isConfined?: boolean;
   /** The local UID of the sandbox's user, if that user is mapped (agent/platform/linux/mapped-users.ts). */
   readonly mappedUid?: number;
   /** True if the home node acts for the sandbox's guests with root's credentials. */

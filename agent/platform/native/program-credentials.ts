@@ -29,7 +29,7 @@ const UNLIMITED = 2n ** 64n - 1n;
 const FIELD = { nice: 19, priority: 40, policy: 41 } as const; // field numbers of /proc/PID/stat; see proc(5)
 
 /**
- * Replaces krgrun's untrusted claims with the kernel's values, or returns a refusal if the credentials cannot be
+ * Replaces krgrun's claims with the kernel's values, or returns a refusal if the credentials cannot be
  * verified. /proc does not show securebits, so only a caller with CAP_SETPCAP may claim any.
  */
 export function withKernelCredentials(

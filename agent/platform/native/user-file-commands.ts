@@ -6,7 +6,6 @@ const REQUEST_NAMES = {
   locks: 'LockHandover',
   'clear-robust-lists': 'ExpectedProcesses',
   'semaphore-user': 'SemaphoreSearch',
-  'ipc-objects': 'IpcSearch',
   'hand-over-local': 'SocketHandover',
   'hand-over-remote': 'SocketHandover',
   'hand-over-services': 'SocketHandover',

@@ -229,19 +229,6 @@ export class UserFiles {
   }
 
   /**
-   * Like `followFor`, but a descriptor's link leads to a copy of the descriptor, which also supplies `openFlags`. The
-   * close of the copy flushes the file.
-   */
-  followOpenFiles(user: FileUser | 'root', paths: readonly string[]): Promise<(FoundFile | undefined)[]> {
-    return this.lookUp({
-      user: user === 'root' ? ROOT : user,
-      paths,
-      isFollowedByRoot: true,
-      withOpenFlags: true,
-    });
-  }
-
-  /**
    * Returns the window size and termios of the terminal behind a descriptor, formatted for `Channel.tty` in
    * proto/peer.proto. Returns undefined if the descriptor is closed, has been hung up or is not a terminal,
    * or if the process is not the expected one.

@@ -44,7 +44,7 @@ const CHANNEL_ID_BYTES = 2;
 const MAX_PIECES = 256; // per frame; a peer could otherwise make each byte of a frame a separate object
 // Each frame costs a few hundred bytes of the heap. A socket's chunk of 64 KiB completes at most 13,108 frames.
 const MAX_FRAMES_PER_CHUNK = 16_384;
-const MAX_UNTRUSTED_MESSAGE_BYTES = 2048; // the largest is the HELLO of a deputy with 64 channels
+const MAX_CHECKED_MESSAGE_BYTES = 2048; // the largest is the HELLO of a deputy with 64 channels
 /** The protocol's maximum frame length. A larger length means that the stream is out of sync. */
 export const MAX_FRAME_BYTES = 1 << 20;
 
@@ -172,8 +172,8 @@ export type Route = { readonly channel: number } | { readonly pid: number } | 'a
  * protobufjs and protobuf-c may read other encodings differently, such as an overlong number, so the receiver
  * could see another PID than the agent has checked.
  */
-function decodeUntrusted<Name extends keyof Outputs>(name: Name, payload: Buffer): Outputs[Name] | undefined {
-  if (payload.length > MAX_UNTRUSTED_MESSAGE_BYTES) return undefined;
+function decodeCanonical<Name extends keyof Outputs>(name: Name, payload: Buffer): Outputs[Name] | undefined {
+  if (payload.length > MAX_CHECKED_MESSAGE_BYTES) return undefined;
   try {
     const message = decodeControl(name, payload);
     return encodeControl(name, message as never).equals(payload) ? message : undefined;
@@ -192,7 +192,7 @@ export function routeOf(frame: Frame): Route | undefined {
   if (CHANNEL_FRAMES.has(type))
     return payload.length < CHANNEL_ID_BYTES ? undefined : { channel: payload.readUInt16LE(0) };
   const name = SHIM_PROCESS_MESSAGES.get(type);
-  const message = name && decodeUntrusted(name, payload);
+  const message = name && decodeCanonical(name, payload);
   return message && { pid: message.pid };
 }
 
@@ -201,7 +201,7 @@ export function routeOf(frame: Frame): Route | undefined {
  * allowed frame other than HELLO can be decoded without an error.
  */
 export function isAllowedFromShim(frame: Frame, pids: readonly number[]): boolean {
-  if (frame.type === FRAME.lease) return decodeUntrusted('LeaseRenewal', frame.payload) !== undefined;
+  if (frame.type === FRAME.lease) return decodeCanonical('LeaseRenewal', frame.payload) !== undefined;
   const route = routeOf(frame);
   return route !== undefined && (route === 'all' || !('pid' in route) || pids.includes(route.pid));
 }
@@ -219,8 +219,8 @@ export function isAllowedFromDeputy(
   const { type, payload } = frame.routingPrefix;
   if (DEPUTY_CHANNEL_FRAMES.has(type))
     return payload.length >= CHANNEL_ID_BYTES && ownsChannel(payload.readUInt16LE(0));
-  if (DEPUTY_PROCESS_FRAMES.has(type)) return decodeUntrusted('RelayedSignal', payload)?.pid === pid;
-  const hello = type === FRAME.hello ? decodeUntrusted('StreamHello', payload) : undefined;
+  if (DEPUTY_PROCESS_FRAMES.has(type)) return decodeCanonical('RelayedSignal', payload)?.pid === pid;
+  const hello = type === FRAME.hello ? decodeCanonical('StreamHello', payload) : undefined;
   return hello?.signalCounts.length === 0 && hello.streams.every(({ channel }) => ownsChannel(channel));
 }
 

@@ -270,11 +270,11 @@ export class Balancer {
     }
   }
 
-  // Untrusted nodes, and rootless agents in a cluster of root agents, may report only on themselves. The
-  // report of such a rootless agent is stored for display and does not reach the scheduler.
+  // A rootless agent in a cluster of root agents may report only on itself. Its report is stored for display and
+  // does not reach the scheduler.
   private receiveLoadGossip(from: number, message: GossipMessage__Output): void {
     const isRootNode = this.isRootNode(from);
-    const { facts, window } = this.agent.peers.isTrusted(from) ? message : filterLoadReports(from, message);
+    const { facts, window } = isRootNode ? message : filterLoadReports(from, message);
     if (window === null) return;
     const entries = this.clusterLoad.decodeUpdates(facts, window, performance.now());
     this.step({ kind: 'gossip', from, entries: isRootNode ? entries : [], wantsReply: window.wantsReply });

@@ -124,12 +124,9 @@ export class ClusterLoad {
     return this.reports.get(id)?.facts.cpuFeatures ?? [];
   }
 
-  /**
-   * Returns the labels and GPUs that a node has last reported, even to an earlier agent. An untrusted node has
-   * none, because that node could attract jobs with false claims.
-   */
+  /** Returns the labels and GPUs that a node has last reported, even to an earlier agent. */
   resourcesOf(id: number): NodeResources & GpuCounts {
-    const resources = this.agent.peers.isTrusted(id) ? this.resources.get(id) : NO_RESOURCES;
+    const resources = this.resources.get(id);
     return {
       ...resources,
       gpusInUse: Math.min(resources.gpus, this.reports.get(id)?.metrics.gpusInUse ?? 0),
@@ -158,7 +155,7 @@ export class ClusterLoad {
     const entries = this.reports.decodeUpdates(facts, window, peers.self.id, nowMs);
     for (const { node } of facts) {
       const latest = this.reports.factsOf(node);
-      if (latest !== undefined && peers.isTrusted(node)) this.resources.set(node, latest);
+      if (latest !== undefined && !peers.isRootless(node)) this.resources.set(node, latest);
     }
     return entries;
   }

@@ -20,7 +20,6 @@ import type { AncestorSearch } from '../../platform/linux/ancestor-search';
 import { createJobSearch } from '../../migration/trees/enclosing-job';
 import { HOME_GPU_REASON } from '../../migration/trees/home-gpu';
 import { isWaitingJob, type NodeProcess } from '../../platform/linux/process-table';
-import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import { findLocalPosixLock } from '../../migration/source/file-locks';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { readIoBytes } from '../../platform/linux/proc/threads';
@@ -29,6 +28,7 @@ import { spawnsPrograms, findOneWayNodes } from '../../migration/source/required
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
 import { userLockReason } from '../../migration/preflight/tree-facts';
+import { applyWorkerRestrictions } from '../../cluster/rpc/worker-placement';
 
 type Dependencies = Pick<
   RootAgentContext,
@@ -201,8 +201,11 @@ export class MigratableProcesses {
       cpuMs:
         (guest?.cpuMsBefore ?? 0) +
         tree.reduce((sum, treeProcess) => sum + treeProcess.stat.cpuTicks * TICK_MS, 0),
-      ...applyUntrustedRestrictions(this.denyIncompatibleCpus(nodes, root, tree), this.agent, root.pid, () =>
-        this.capabilities.hasUntrustedOptIn(tree),
+      ...applyWorkerRestrictions(
+        this.denyIncompatibleCpus(nodes, root, tree),
+        this.agent.peers,
+        root.pid,
+        () => root.uid === 0,
       ),
       migrationCount: guest?.nmigs ?? 0,
       migrationCostMs: estimateMigrationCostMs(
@@ -224,7 +227,7 @@ export class MigratableProcesses {
     const { guests, sandboxes } = this.agent;
     const { sandbox: { id: sandboxId } = {}, filesNode, home } = guests.get(pid)?.record ?? {};
     // Not applicable without a sandbox, or if a node other than the home serves the files: the home would not
-    // take such a guest back. A tainted tree has a sandbox even at home.
+    // take such a guest back.
     if (sandboxId === undefined || filesNode !== undefined || home === this.agent.peers.self.id)
       return undefined;
     return (

@@ -78,20 +78,19 @@ export class ReservationRpc {
 
   /**
    * Requests work from a peer, and feeds the response to the scheduler. Logs to the journal if the peer sends
-   * a process. An untrusted node's promise counts as a refusal, because false promises would reserve every free
-   * CPU. A process that such a node does send is admitted like any other arrival.
+   * a process.
    */
   async steal({ to, id, report }: StealDecision): Promise<void> {
     const { peers, journal } = this.agent;
     const response = await peers.call(to, 'Steal', { from: peers.self.id, id, ...report }, RPC_TIMEOUT_MS);
-    const pid = response.ok && peers.isTrusted(to) ? response.value.pid : 0;
+    const pid = response.ok ? response.value.pid : 0;
     const reason = response.ok ? response.value.reason : response.error.message;
     this.step({ kind: 'steal-response', from: to, id, pid, reason });
     if (pid !== 0)
       journal.add('decision', `${peers.self.name} requested work from ${peers.name(to)} and receives ${pid}`);
   }
 
-  /** Handles a peer's `Reserve` request. Granted capacity is reserved immediately, except for an untrusted node. */
+  /** Handles a peer's `Reserve` request. Granted capacity is reserved immediately. */
   handleReserve({
     from,
     id,
@@ -103,7 +102,6 @@ export class ReservationRpc {
   }: ReserveRequest__Output): ReserveReply {
     const decisions = this.step({
       kind: 'reserve-request',
-      isUntrusted: this.agent.peers.nodes.some((node) => node.id === from && node.isUntrusted === true),
       from,
       id,
       purpose: purpose === 'launch' ? 'launch' : 'move',

@@ -17,7 +17,6 @@ import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/
 import { encodeCodeMappings, requiredCpuFeatures } from '../../migration/source/required-cpu-features';
 import { readMaps } from '../../migration/preflight/tree-facts';
 import { SettingsRequests } from './settings-requests';
-import { enclosingGuestOf } from '../../migration/trees/nested-trees';
 
 type Dependencies = Pick<
   RootAgentContext,
@@ -36,7 +35,6 @@ type Dependencies = Pick<
   | 'tasks'
 >;
 
-const TAINT_CONSEQUENCE = 'keeps its restricted sandbox on every node';
 const RPC_TIMEOUT_MS = 2000;
 
 export class SchedulerRequests extends SettingsRequests {
@@ -73,12 +71,7 @@ export class SchedulerRequests extends SettingsRequests {
       return this.explainLocal(pid);
     const location = await this.locate(pid);
     if (!location.ok) return { refusal: toRefusalMessage(location.error) };
-    // Only the home node knows for certain whether a tree is tainted, so ask the home about such a location.
-    const isTrusted = this.agent.peers.isTrusted(location.value);
-    const reply = await this.explainOnNode(
-      isTrusted ? location.value : (homeNode(pid) ?? location.value),
-      pid,
-    );
+    const reply = await this.explainOnNode(location.value, pid);
     if (reply.refusal?.kind !== 'unreachable') return reply;
     const homeReply = await this.explainOnNode(homeNode(pid) ?? location.value, pid);
     return homeReply.reasons === undefined || homeReply.reasons.length === 0 ? reply : homeReply;
@@ -137,7 +130,7 @@ export class SchedulerRequests extends SettingsRequests {
       return { reasons: [`${pid} is migrating to ${agent.peers.self.name}`] };
     agent.table.refreshChanged();
     const process = this.findProcess(pid);
-    if (process === undefined) return (await this.explainTaintedTree(pid)) ?? this.explainMissing(pid);
+    if (process === undefined) return this.explainMissing(pid);
     const queueReason = this.queueReasonOf(process);
     if (queueReason !== undefined) return { reasons: [`${pid} is ${queueReason}`] };
     return {
@@ -148,50 +141,9 @@ export class SchedulerRequests extends SettingsRequests {
         ...this.describeGpus(process),
         ...this.describeNodeSets(process),
         ...this.workstation.explain(process),
-        ...this.describeTrust(process),
         ...this.describeRejections(pid),
       ],
     };
-  }
-
-  // On the home node, explains a process of a tainted tree that runs on an untrusted node. Returns undefined
-  // for any other process.
-  private async explainTaintedTree(pid: number): Promise<WhyReply | undefined> {
-    const { remoteTrees, peers } = this.agent;
-    const tree = remoteTrees.findByProcess(pid);
-    if (tree?.record.taint === undefined || tree.describeOutage() !== undefined) return undefined;
-    const { node, taint } = tree.record;
-    if (peers.isTrusted(node)) return undefined;
-    const { reasons = [] } = await this.requestExplanation(node, pid);
-    const sets = formatNodeSets(taint.nodes, (id) => peers.name(id));
-    return {
-      reasons: [
-        ...reasons,
-        `The process is tainted: it has run on the untrusted node ${taint.node}, and ${TAINT_CONSEQUENCE}`,
-        ...(taint.locked ? [`The home node ${peers.self.name} keeps the process locked`] : []),
-        ...(sets === undefined ? [] : [`According to the home node, the user of the process ${sets}`]),
-      ],
-    };
-  }
-
-  // Reports a taint, and says how to opt in if the cluster has untrusted nodes that the process may not use.
-  private describeTrust(process: NodeProcess): string[] {
-    const { peers, table, config } = this.agent;
-    if (peers.self.isUntrusted === true) return [];
-    const isTainted = enclosingGuestOf(this.agent, process)?.record.sandbox?.isConfined === true;
-    const taint = isTainted
-      ? [`The process is tainted: it has run on an untrusted node, and ${TAINT_CONSEQUENCE}`]
-      : [];
-    const hasUntrustedNodes = peers.nodes.some(({ isUntrusted }) => isUntrusted === true);
-    if (hasUntrustedNodes && config.untrusted.mode === 'off')
-      return [...taint, `${peers.self.name} sends no process to untrusted nodes (untrusted.mode = "off")`];
-    if (!hasUntrustedNodes || this.capabilities.hasUntrustedOptIn(table.treeOf(process))) return taint;
-    return [
-      ...taint,
-      process.uid === 0
-        ? "Root's processes never run on untrusted nodes"
-        : 'The process does not run on untrusted nodes; opt in with `krgrun --allow-untrusted`, the capability ALLOW_UNTRUSTED, or `untrusted.users` in krg.toml',
-    ];
   }
 
   private explainMissing(pid: number): WhyReply {

@@ -3,7 +3,7 @@
 // tasks; see rootless-workload.ts.
 import { homeNode, homeOf } from '../../../proto';
 import type { ProcessSample } from '../../../scheduler/load/samples';
-import { taskNodeSets } from '../../cluster/rpc/untrusted-placement';
+import { taskNodeSets } from '../../cluster/rpc/worker-placement';
 import { isHidden } from '../../platform/linux/process-table';
 import type { RootAgentContext } from '../../root-context';
 import type { RunningTask } from '../../migration/tasks/hosted-task';

@@ -8,15 +8,9 @@ import { Departure, type DepartureDeps } from './departure';
 import { Drain, type ReportEvent } from './drain';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refusalIn, callRefusal, toRefusalMessage } from '../../cluster/rpc/peer-client';
-import { failure, formatRefusal, refusal } from '../../../proto/errors';
-import type { ConfirmedGuests } from '../../cluster/rpc/process-claims';
-import { homeOf } from '../../../proto/pid';
+import { failure, refusal } from '../../../proto/errors';
 import type { OwnerClaim } from '../../../scheduler/rules/owner';
 import { formatMs } from '../../../scheduler/state/format';
-
-const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // the longest that a migration may take
-// The timeout with `allGoHome`. Short, because an untrusted node has no remote processes to bring home.
-const UNTRUSTED_GATHER_TIMEOUT_MS = 60_000;
 
 type DrainStream = ServerDuplexStream<DrainRequest__Output, DrainEvent>;
 
@@ -188,72 +182,31 @@ export class DrainService {
   }
 
   // Proxies the stream between the caller and another node's agent.
-  //
-  // An untrusted node must not be able to block the operation, so a timeout applies. When all processes go
-  // home, an untrusted node's failure is only logged, because the home nodes fetch their processes
-  // themselves.
-  //
-  // The caller may later migrate the reported processes back. An untrusted node's report of a migration
-  // therefore counts only for a process that the home node placed there before the drain.
-  private forward(
-    { id, name, isUntrusted }: ClusterNode,
-    request: DrainRequest__Output,
-    stream: DrainStream,
-  ): void {
-    const { peers, journal } = this.deps.agent;
+  private forward({ id }: ClusterNode, request: DrainRequest__Output, stream: DrainStream): void {
+    const { peers } = this.deps.agent;
     const upstream = peers.client(id).drain();
-    const timeoutMs = request.allGoHome ? UNTRUSTED_GATHER_TIMEOUT_MS : UNTRUSTED_DRAIN_TIMEOUT_MS;
-    let hasTimedOut = false;
-    const onTimeout = (): void => {
-      hasTimedOut = true;
-      upstream.cancel();
-    };
-    let timer = isUntrusted === true ? setTimeout(onTimeout, timeoutMs) : undefined;
-    const clearTimer = (): void => {
-      clearTimeout(timer);
-      timer = undefined;
-    };
     // A write after the end would fail the caller's stream, and discard the refusal that is still buffered.
     let hasFailed = false;
     const fail = (cause: Refusal): void => {
       hasFailed = true;
       upstream.cancel();
-      const canSkipNode = timer !== undefined && request.allGoHome;
-      clearTimer();
-      if (!canSkipNode) return endWithRefusal(stream, cause);
-      journal.add('note', `continuing without ${name}: ${formatRefusal(cause)}`);
-      stream.write({ done: true });
-      stream.end();
+      endWithRefusal(stream, cause);
     };
-    let guests: ConfirmedGuests = new Map();
-    const started = (async (): Promise<void> => {
-      if (isUntrusted === true) guests = await peers.guestsOn(id);
-      upstream.write({ ...request, node: '' });
-    })();
-    stream.on('end', () => void started.then(() => upstream.end()));
-    stream.on('cancelled', () => {
-      clearTimer();
-      upstream.cancel();
-    });
+    upstream.write({ ...request, node: '' });
+    stream.on('end', () => upstream.end());
+    stream.on('cancelled', () => upstream.cancel());
     upstream.on('data', (event: DrainEvent__Output) => {
       if (hasFailed) return;
-      if (event.done && isHeldByCaller(request)) clearTimer();
       const cause = refusalIn(event);
       if (cause !== undefined) fail(cause);
-      else if (!stream.write(isUntrusted === true ? confirmedEvent(event, id, guests) : event))
-        upstream.pause();
+      else if (!stream.write(event)) upstream.pause();
     });
     stream.on('drain', () => upstream.resume());
     upstream.on('error', (error: ServiceError) => {
-      if (hasFailed) return; // `fail` has cancelled the call
-      if (hasTimedOut) fail(refusal('drain-timeout', { node: name, minutes: timeoutMs / 60_000 }));
-      else fail(callRefusal(error, peers.route(id), 0));
+      if (!hasFailed) fail(callRefusal(error, peers.route(id), 0));
     });
     upstream.on('end', () => {
-      if (hasFailed) return;
-      if (timer !== undefined && request.allGoHome) return fail(refusal('drain-incomplete', { node: name }));
-      clearTimer();
-      stream.end();
+      if (!hasFailed) stream.end();
     });
   }
 }
@@ -261,16 +214,6 @@ export class DrainService {
 // Whether the node reports `done`, and then stays drained until the caller ends the stream.
 function isHeldByCaller({ leavingCluster, allGoHome, cordon }: DrainRequest__Output): boolean {
   return leavingCluster || allGoHome || cordon;
-}
-
-// Removes a migration from an untrusted node's event, unless the process is the node's own or a guest. The
-// report of a process that stays always passes, because `guests` can be incomplete, and a reboot would kill
-// an unreported process. An untrusted node cannot have a guest checkpointed, so such a claim is removed too.
-function confirmedEvent(event: DrainEvent, node: number, guests: ConfirmedGuests): DrainEvent {
-  const { pid = 0, target = '' } = event;
-  const isConfirmed = target === '' || (pid !== 0 && (guests.has(pid) || homeOf(pid) === node));
-  if (!isConfirmed) return { ...event, pid: 0, comm: '', target: '', reason: '', checkpointed: false };
-  return event.checkpointed === true ? { ...event, checkpointed: homeOf(pid) === node } : event;
 }
 
 // Returns a function that creates the event callback for the next step of a drain. Each step counts its trees

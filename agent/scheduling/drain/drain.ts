@@ -26,7 +26,6 @@ import type { RootAgentContext } from '../../root-context';
 import type { Balancer } from '../balancing/balancer';
 import { HOME_GPU_REASON } from '../../migration/trees/home-gpu';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
-import { applyUntrustedRestrictions, taskNodeSets } from '../../cluster/rpc/untrusted-placement';
 import type { PostcopyServer } from '../../migration/source/postcopy-server';
 import type { RunningTask } from '../../migration/tasks/hosted-task';
 import { enclosingGuestOf, isTreeRoot } from '../../migration/trees/nested-trees';
@@ -35,6 +34,7 @@ import { PF_EXITING } from '../../platform/linux/proc/proc';
 import type { MigrationOptions, Migrator } from '../../migration/common/operations';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
+import { applyWorkerRestrictions, taskNodeSets } from '../../cluster/rpc/worker-placement';
 
 type Dependencies = Pick<
   RootAgentContext,
@@ -318,8 +318,12 @@ export class Drain {
     if (this.staysWithGpu(process)) return HOME_GPU_REASON;
     const sets = this.allowedNodeSets(process);
     if (peers.otherNodes.some(({ id }) => mayRunOn(sets, id))) return undefined;
-    if (peers.self.isUntrusted !== true && peers.otherNodes.every(({ isUntrusted }) => isUntrusted === true))
-      return 'all other nodes are untrusted, and may not run the process; see `krgadm why`';
+    if (
+      process.uid === 0 &&
+      peers.otherNodes.length > 0 &&
+      peers.otherNodes.every(({ isWorker }) => isWorker === true)
+    )
+      return "all other nodes are workers, which run none of root's processes";
     return `no other node is allowed: its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}`;
   }
 
@@ -340,12 +344,8 @@ export class Drain {
     const { peers, table } = this.deps.agent;
     if (this.staysWithGpu(process)) return { allow: [peers.self.id] };
     const tree = table.treeOf(process);
-    return applyUntrustedRestrictions(
-      intersectNodeSets(tree.map((treeProcess) => this.deps.capabilities.nodeSets(treeProcess))),
-      this.deps.agent,
-      process.pid,
-      () => this.deps.capabilities.hasUntrustedOptIn(tree),
-    );
+    const sets = intersectNodeSets(tree.map((treeProcess) => this.deps.capabilities.nodeSets(treeProcess)));
+    return applyWorkerRestrictions(sets, peers, process.pid, () => process.uid === 0);
   }
 
   /** Returns all processes and tasks that run on this node, whether or not they must leave. */

@@ -1,5 +1,5 @@
 // Powers off or reboots one drained node or the whole cluster. For the whole cluster, a dry run first checks
-// every node, and no node shuts down if a trusted node refuses. The node that received the request shuts down
+// every node, and no node shuts down if a node refuses. The node that received the request shuts down
 // last.
 import { setTimeout as pause } from 'node:timers/promises';
 import {
@@ -56,7 +56,7 @@ export class PowerControl {
   /**
    * Shuts down all nodes. This node shuts down last, after `disconnected` resolves or a timeout expires.
    *
-   * @returns the names of the nodes that keep running: unreachable nodes, and untrusted nodes that refused
+   * @returns the names of the nodes that keep running, such as unreachable nodes
    */
   async shutDownCluster(action: string, disconnected: Promise<void>): Promise<BalanceReply> {
     const { otherNodes } = this.agent.peers;
@@ -65,9 +65,8 @@ export class PowerControl {
     const dryRuns = await Promise.all(
       otherNodes.map(async (node) => ({ node, answer: await this.callPower(node.id, action, true) })),
     );
-    for (const { node, answer } of dryRuns)
-      if (node.isUntrusted !== true && answer.ok && refusalIn(answer.value) !== undefined)
-        return { refusal: answer.value.refusal };
+    for (const { answer } of dryRuns)
+      if (answer.ok && refusalIn(answer.value) !== undefined) return { refusal: answer.value.refusal };
     const results = await Promise.all(
       dryRuns.map(async ({ node, answer }) => ({
         node,

@@ -251,12 +251,11 @@ export class JobAccounting extends EventEmitter<{ finished: [job: Omit<JobRecord
     }
   }
 
-  // An untrusted node could use false figures to lower a user's fair share.
-  private onRemoteEnd({ pid, taint, startTicks }: HomeRecord, usage: Usage | null): void {
+  private onRemoteEnd({ pid, startTicks }: HomeRecord, usage: Usage | null): void {
     const job = this.jobs.get(pid);
     if (job === undefined || job.account.startTicks !== startTicks?.[pid]) return;
     job.hasRemoteUsage = true;
-    job.remoteUsage.resolve(taint === undefined && usage !== null ? usage : UNKNOWN_USAGE);
+    job.remoteUsage.resolve(usage ?? UNKNOWN_USAGE);
   }
 
   private async awaitRemoteUsage({ account, remoteUsage, hasRemoteUsage }: RunningJob): Promise<Usage> {

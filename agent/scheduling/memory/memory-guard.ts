@@ -27,6 +27,7 @@ import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { readMemory } from '../../platform/linux/proc/machine';
 import type { Balancer } from '../balancing/balancer';
 import type { JobWatch, WatchedJob } from './job-watch';
+import { applyWorkerRestrictions } from '../../cluster/rpc/worker-placement';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'log' | 'peers'>;
 
@@ -150,14 +151,14 @@ export class MemoryGuard {
     const input = {
       memory,
       jobs: present.map((job) => this.describe(job)),
-      targets: queueNodesOf(state, nowMs).filter(({ id }) => id !== peers.self.id && peers.isTrusted(id)),
+      targets: queueNodesOf(state, nowMs).filter(({ id }) => id !== peers.self.id),
       // The scheduler may have started a migration of its own.
       isRelieving: this.isRelieving || present.length < watched.length,
     };
     return guardMemory(input, nowMs, state.config.policy);
   }
 
-  private describe({ root: { pid }, isLocked, nodes, ...measured }: WatchedJob): GuardedJob {
+  private describe({ root: { pid, uid }, isLocked, nodes, ...measured }: WatchedJob): GuardedJob {
     const { nodes: members, self } = this.agent.peers;
     const home = homeNode(pid) ?? self.id;
     const deny = findOneWayNodes(home, members, self.id, (id) => this.balancer.featuresOf(id));
@@ -167,10 +168,14 @@ export class MemoryGuard {
       ...measured,
       pid,
       isHeld: this.holds.stateOf(pid) !== 'running',
-      nodes: intersectNodeSets([nodes, { deny }]),
+      nodes: applyWorkerRestrictions(
+        intersectNodeSets([nodes, { deny }]),
+        this.agent.peers,
+        pid,
+        () => uid === 0,
+      ),
       mayMigrate: mayLeave && !this.retryAtMs.has(`migrate ${pid}`),
-      // An untrusted node may ask a home node only to take a job back.
-      maySuspend: mayLeave && self.isUntrusted !== true && !this.retryAtMs.has(`suspend ${pid}`),
+      maySuspend: mayLeave && !this.retryAtMs.has(`suspend ${pid}`),
     };
   }
 

@@ -13,6 +13,7 @@ import { findOneWayNodes } from '../../migration/source/required-cpu-features';
 import type { RemoteTree } from '../../migration/trees/remote-tree';
 import { readUptimeMs } from '../../platform/linux/proc/proc';
 import type { Balancer } from '../balancing/balancer';
+import { applyWorkerRestrictions } from '../../cluster/rpc/worker-placement';
 
 type Dependencies = Pick<AgentContext, 'config' | 'peers' | 'remoteTrees'>;
 
@@ -88,18 +89,26 @@ export class Resumer {
     return planResumptions(suspended, nodes, state.config.policy);
   }
 
-  private describe({ record: { pid, suspension } }: RemoteTree, nowMs: number): SuspendedJob | undefined {
+  private describe(
+    { record: { pid, suspension, owner } }: RemoteTree,
+    nowMs: number,
+  ): SuspendedJob | undefined {
     if (suspension === undefined) return undefined;
     const { peers } = this.agent;
     const deny = [
       ...findOneWayNodes(peers.self.id, peers.nodes, peers.self.id, (id) => this.balancer.featuresOf(id)),
-      ...peers.otherNodes.map(({ id }) => id).filter((id) => !peers.isTrusted(id)),
       ...[...(this.backoffs.get(suspension) ?? [])].flatMap(([id, { untilMs }]) =>
         untilMs > nowMs ? id : [],
       ),
     ];
     const { startTimeMs: startedAtMs, rssBytes, nodes } = suspension;
-    return { pid, startedAtMs, rssBytes, nodes: intersectNodeSets([nodes, { deny }]) };
+    const sets = applyWorkerRestrictions(
+      intersectNodeSets([nodes, { deny }]),
+      peers,
+      pid,
+      () => owner?.kind === 'root',
+    );
+    return { pid, startedAtMs, rssBytes, nodes: sets };
   }
 
   /** Removes the images of killed jobs, and those that a crash has left behind. Called periodically. */

@@ -1,4 +1,4 @@
-// Connects this home node's queue to the queues of the other trusted nodes, for fair share between their users.
+// Connects this home node's queue to the queues of the other home nodes, for fair share between their users.
 // The homes exchange reports, and offer each other CPUs. scheduler/queue/other-homes.ts makes the decisions.
 import type { QueueExchangeReply, QueueExchangeRequest__Output } from '../../../proto';
 import type { JobQueue } from '../../../scheduler/queue/job-queue';
@@ -23,10 +23,13 @@ export class QueueExchange {
   /** Exchanges reports with some other homes, if jobs wait here. Never rejects. */
   async exchangeReports(): Promise<void> {
     const { peers, queue } = this;
-    if (queue.waitingCount === 0 || peers.self.isUntrusted === true) return;
+    if (queue.waitingCount === 0 || peers.self.isWorker === true) return;
     const homes = this.balancer
       .nodes()
-      .filter(({ id = 0, state }) => state === 'online' && id !== peers.self.id && peers.isTrusted(id))
+      .filter(
+        ({ id = 0, state }) =>
+          state === 'online' && peers.otherNodes.some((node) => node.id === id && node.isWorker !== true),
+      )
       .map(({ id = 0, queuedJobs = 0 }) => ({ id, hasWaitingJobs: queuedJobs > 0 }));
     await Promise.all(queue.otherHomes.choosePartners(homes, performance.now()).map((id) => this.call(id)));
   }
@@ -59,9 +62,7 @@ export class QueueExchange {
   private async call(home: number, offer: CpuOffer | null = null): Promise<boolean> {
     const { peers, queue } = this;
     const request = { report: queue.report(performance.now()), offer };
-    const reply = peers.isTrusted(home)
-      ? await peers.call(home, 'ExchangeQueues', request, RPC_TIMEOUT_MS).catch(() => undefined)
-      : undefined;
+    const reply = await peers.call(home, 'ExchangeQueues', request, RPC_TIMEOUT_MS).catch(() => undefined);
     const { report, isAccepted = false } = reply?.ok === true ? reply.value : {};
     if (report) queue.otherHomes.receive(home, report, performance.now());
     else queue.otherHomes.markSilent(home);

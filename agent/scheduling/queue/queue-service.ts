@@ -370,10 +370,8 @@ export class QueueService {
     }
   }
 
-  // An untrusted node could use false measurements to delay the user's other jobs.
   private async measureOn(node: number, pids: number[]): Promise<void> {
     const { peers } = this.agent;
-    if (!peers.isTrusted(node)) return;
     const reply = await peers.call(node, 'JobUsage', { pids }, RPC_TIMEOUT_MS);
     const asked = new Set(pids);
     for (const { pid, ...usage } of reply.ok ? reply.value.jobs : [])

@@ -6,7 +6,6 @@ import {
   ok,
   refusal,
   refuse,
-  type FileIdentity,
   type OwnerFields,
   type Result,
   type TreeDescription,
@@ -14,11 +13,10 @@ import {
   type UserCredentials__Output,
 } from '../../../proto';
 import { decodeSets, withRecordChanges } from '../../../proto/capability-cgroup';
-import { failure, RefusalError, refused } from '../../../proto/errors';
+import { failure, refused } from '../../../proto/errors';
 import type { HomeRecord } from '../../platform/daemon/record-store';
 import type { AgentContext } from '../../context';
 import { groupPossibleDuplicates, planLaunch, type LaunchPlan } from './program-descriptors';
-import { isMemoryScarce } from '../../cluster/rpc/heap-guard';
 import type { Reserve } from './launch-quota';
 import type { ProgramSpec } from './program';
 import type { RunRequest } from './run-request';
@@ -27,7 +25,6 @@ import { resolveExecutables } from './executable';
 import { describeParent } from '../../migration/common/describe-parent';
 import { findRestrictedFiles } from '../../migration/preflight/restricted-files';
 import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
-import { examineHeldFiles } from '../../migration/preflight/export-evidence';
 import { identifyFiles } from '../../migration/preflight/file-identity';
 import { whyRootCannotUseHomefs } from '../../migration/trees/tree-sandbox';
 import { processRelationsOf } from '../../migration/trees/process-relations';
@@ -49,7 +46,7 @@ import { callerMismatchReason } from '../../platform/native/program-credentials'
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readHardLimits } from '../../platform/linux/proc/hard-limits';
 import { labelReason } from '../../migration/preflight/confinement';
-import { hasEnded, processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
+import { processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
 import { listTreeFiles, type TreeFile } from '../../migration/preflight/tree-files';
 import { subordinateGroupReason } from '../../platform/linux/subordinate-ids';
 import { anyUserRef, processRef } from '../../platform/linux/proc/process-ref';
@@ -153,7 +150,7 @@ async function listDescriptors(
     (sum, { link }) => sum + DESCRIPTOR_BYTES + BYTES_PER_PATH_CHARACTER * link.length,
     0,
   );
-  return !isMemoryScarce() && reserve(bytes) ? ok(open) : refuse('launch-quota-exceeded', { uid });
+  return reserve(bytes) ? ok(open) : refuse('launch-quota-exceeded', { uid });
 }
 
 // The target enters the working directory by its path. Another user chooses that path in a private mount namespace.
@@ -243,27 +240,13 @@ function withLockFlag(name: string, pinnedTo: number | undefined): string {
   return withRecordChanges(name, record.ownerPid, { locked: true, nodes });
 }
 
-// The user has chosen only the command. An untrusted node may have rewritten a script's `#!` line in an earlier job, so
-// an interpreter must not become an export of its own.
-async function listExportCandidates(
-  files: AgentContext['files'],
-  facts: LaunchFacts,
-  command: string | undefined,
-  executables: readonly FileIdentity[],
-): Promise<FileIdentity[]> {
-  const held = await examineHeldFiles(files, { user: facts.user, reference: 'self' }, facts.files);
-  // The lookups name the process only by its PID, which another user could take.
-  if (hasEnded(facts.process)) throw new RefusalError(refusal('launch-canceled', { pid: facts.process.pid }));
-  return [...held, ...executables.map((file) => ({ ...file, isUnproven: file.path !== command }))];
-}
-
 /** A description, with the fields that the home record takes from it. */
 export type LaunchDescription = TreeDescription & OwnerFields & Pick<HomeRecord, 'limits' | 'hardLimits'>;
 
 /**
  * Builds the description of the program that the target node receives in `Prepare`. With `nodeFiles`, the
  * program uses the target's file system, so the executable and working directory are not listed as required
- * files. `isUntrusted` describes the target.
+ * files.
  */
 export async function describeLaunch(
   agent: Pick<AgentContext, 'table' | 'cgroups' | 'guests' | 'peers' | 'files'>,
@@ -274,7 +257,6 @@ export async function describeLaunch(
     locked: boolean;
     pinnedTo?: number | undefined;
     nodeFiles: boolean;
-    isUntrusted: boolean;
   },
 ): Promise<LaunchDescription> {
   const { process } = facts;
@@ -318,9 +300,6 @@ export async function describeLaunch(
       )),
       ...executables,
     ],
-    servedFiles: options.isUntrusted
-      ? await listExportCandidates(agent.files, facts, executed[0], executables)
-      : [],
     ...toOwnerFields(facts.user),
     hardLimits: readHardLimits([process], toOwner(facts.user)),
     homefsObstacle: whyRootCannotUseHomefs([outerPid], facts.user),

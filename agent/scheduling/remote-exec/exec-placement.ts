@@ -14,7 +14,6 @@ import {
   type ProgramTimes,
 } from '../../../scheduler/load/program-lifetimes';
 import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
-import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
 import type { CallerCheck } from '../../migration/trees/caller-check';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import { hasTooManyGroups } from '../../migration/preflight/process-limits';
@@ -25,6 +24,7 @@ import { Cgroups } from '../../platform/linux/cgroups';
 import { chargedUidOf } from '../../platform/linux/subordinate-ids';
 import { ExecMonitor } from '../../platform/native/exec-monitor';
 import { HelperRestarts } from '../../platform/native/helper-restarts';
+import { applyWorkerRestrictions } from '../../cluster/rpc/worker-placement';
 
 type Dependencies = Pick<
   AgentContext,
@@ -65,7 +65,7 @@ export class ExecPlacement {
       Balancer,
       'schedulerState' | 'place' | 'placeProgram' | 'onProcessExited'
     >,
-    private readonly capabilities: Pick<CapabilityStore, 'sets' | 'hasUntrustedOptIn' | 'mightUseHomeGpu'>,
+    private readonly capabilities: Pick<CapabilityStore, 'sets' | 'mightUseHomeGpu'>,
     private readonly callers: Pick<CallerCheck, 'mayBeConfined'>,
   ) {
     this.restarts = new HelperRestarts('krg-exec-watch', agent.log, MONITOR_RETRY_DELAY_MS);
@@ -178,10 +178,7 @@ export class ExecPlacement {
       (await this.callers.mayBeConfined(pid, uid, 'control'))
     )
       return false;
-    const { table } = this.agent;
-    const nodes = applyUntrustedRestrictions(record.nodes, this.agent, pid, () =>
-      this.capabilities.hasUntrustedOptIn([table.byOuterPid(pid) ?? []].flat()),
-    );
+    const nodes = applyWorkerRestrictions(record.nodes, this.agent.peers, pid, () => uid === 0);
     const estimate = this.estimateFor(pid, name, workMs);
     const request = { mode: 'auto', pid, rssBytes: UNKNOWN_BYTES, estimate, ...nodes } as const;
     const placement = await (this.programStats.isShortLived(name)

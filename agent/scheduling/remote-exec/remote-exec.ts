@@ -7,14 +7,13 @@ import { join } from 'node:path';
 import { ownerOf, type Refusal } from '../../../proto';
 import { nextMigrationId, planMigration, type MigrationPlan } from '../../migration/protocol/home-record';
 import type { AgentContext } from '../../context';
-import { capabilityName, describeLaunch, type LaunchDescription, type LaunchFacts } from './describe-program';
+import { describeLaunch, type LaunchDescription, type LaunchFacts } from './describe-program';
 import { withDescriptors, type ProgramSpec } from './program';
-import { assertStillOptedIn, awaitCurrentFiles, prepareTarget } from '../../migration/home/prepare-target';
+import { awaitCurrentFiles, prepareTarget } from '../../migration/home/prepare-target';
 import { drawFirstGeneration } from '../../migration/home/first-generation';
 import { TwoPhaseCommit, type Participant } from '../../migration/home/two-phase-commit';
 import { movedFileReason } from '../../migration/preflight/replaced-files';
 import type { BorrowedServer } from '../../migration/sandbox/file-servers';
-import { taintAfterPlacement } from '../../migration/trees/taint';
 import { deputyId } from '../../platform/native/native-sockets';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { isKrgrun, readStat } from '../../platform/linux/proc/proc';
@@ -25,7 +24,7 @@ import { encodeControl } from '../../platform/wire/control';
 import { encodeFrame, FRAME } from '../../platform/wire/frames';
 import type { RunClient } from './run-client';
 import { asDeputy, toAttributes } from '../../migration/trees/process-attributes';
-import { idsOf, toOwner } from '../../platform/linux/proc/credentials';
+import { toOwner } from '../../platform/linux/proc/credentials';
 import { processRef } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<
@@ -133,7 +132,7 @@ class Launch {
       target,
       sourceNode: plan.source,
       restoreTimeoutMs: AWAIT_PAUSED_TIMEOUT_MS,
-      participants: [this.failpoints(), this.files(), this.krgrun(), this.optIn()],
+      participants: [this.failpoints(), this.files(), this.krgrun()],
       describe: () => this.describe(),
       prepare: () => this.prepare(),
       dump: () => this.acquireAppendedFiles(),
@@ -152,7 +151,6 @@ class Launch {
       locked,
       pinnedTo,
       nodeFiles,
-      isUntrusted: this.target.isUntrusted === true,
     });
     await this.agent.failpoints.trigger('launch-described');
     if (!this.client.isConnected) throw this.canceled();
@@ -170,7 +168,7 @@ class Launch {
       source: this.agent.peers.self.id,
       program: withDescriptors(program, facts.descriptors, nodeFiles),
     };
-    const subject = { pid, user: facts.user, nodeFiles, nodeNetwork, taint: undefined };
+    const subject = { pid, user: facts.user, nodeFiles, nodeNetwork };
     this.fileServer = (await prepareTarget(this.agent, this.target, subject, request)).files;
   }
 
@@ -248,18 +246,6 @@ class Launch {
     };
   }
 
-  private optIn(): Participant {
-    const { process, user } = this.request.facts;
-    const { pid } = process;
-    return {
-      name: 'opt-in',
-      check: () => {
-        const current = { pid, uid: idsOf(user).uid, capabilities: capabilityName(this.agent, process) };
-        assertStillOptedIn(this.agent, this.target, { pid, user, taint: undefined }, [current]);
-      },
-    };
-  }
-
   private async joinDeputy(): Promise<void> {
     const { remoteTrees } = this.agent;
     const remoteTree = remoteTrees.get(this.plan.after.pid);
@@ -303,10 +289,8 @@ class Launch {
     const { program, nodeFiles, nodeNetwork, facts } = this.request;
     const { process, channels } = facts;
     const { pid, generation, migrationId } = this.plan.after;
-    const taint = taintAfterPlacement(undefined, target, description.processes ?? [], fileServer);
     return {
       ...(fileServer === undefined ? {} : { fileServer: fileServer.number }),
-      ...(taint === undefined ? {} : { taint }),
       filesHome: this.filesHome(),
       nodeFiles,
       nodeNetwork,

@@ -22,7 +22,6 @@ export interface RunRequest extends NodeLocalResources {
   /**
    * Capabilities beyond those that krgrun always grants. `SURVIVE` requests periodic checkpoints and a
    * restart after a failure. `HOLD_OUTPUT` delays output until a checkpoint covers the output.
-   * `ALLOW_UNTRUSTED` opts in to untrusted nodes.
    */
   readonly capabilities: readonly CapabilityName[];
   /** Whether krgrun has installed its seccomp filter, which blocks io_uring and Landlock. */
@@ -52,7 +51,6 @@ export interface RunRequest extends NodeLocalResources {
 export function parseRunRequest({
   survive,
   holdOutput,
-  allowUntrusted,
   placement,
   labels,
   gpus,
@@ -66,7 +64,6 @@ export function parseRunRequest({
       ...(gpus === 0 ? (['NO_GPU'] as const) : []),
       ...(survive ? (['SURVIVE'] as const) : []),
       ...(holdOutput ? (['HOLD_OUTPUT'] as const) : []),
-      ...(allowUntrusted ? (['ALLOW_UNTRUSTED'] as const) : []),
     ],
     placement: PLACEMENTS.find((candidate) => candidate === placement) ?? 'home',
   };

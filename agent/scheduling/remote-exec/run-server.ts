@@ -34,7 +34,6 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { LaunchQuota, type Reserve } from './launch-quota';
 import { receiveProgram } from './receive-program';
 import { findLeastLoadedNode } from '../balancing/balancer';
-import { applyUntrustedRestrictions, untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { formatVisibleGpus } from '../../platform/linux/gpus';
 import {
@@ -61,6 +60,7 @@ import {
   type RunRequest as RunRequest,
 } from './run-request';
 import type { Access } from '../../platform/linux/proc/confinement';
+import { applyWorkerRestrictions, workerTargetRefusal } from '../../cluster/rpc/worker-placement';
 
 type Dependencies = Pick<
   AgentContext,
@@ -143,7 +143,7 @@ export class RunServer {
     private readonly agent: Dependencies,
     private readonly capabilities: Pick<
       CapabilityStore,
-      'sets' | 'nodeSets' | 'makeMigratable' | 'adopt' | 'hasUntrustedOptIn' | 'mightUseHomeGpu'
+      'sets' | 'nodeSets' | 'makeMigratable' | 'adopt' | 'mightUseHomeGpu'
     >,
     private readonly remoteExec: RemoteExec,
     private readonly execPlacement: ExecPlacement,
@@ -617,11 +617,7 @@ export class RunServer {
       return { allow: [id] };
     // The program could not return. A program with allocated GPUs is pinned to its node anyway.
     if (gpus === undefined && mayRunOn(userSets, id) && hasTooManyGroups(process)) return { allow: [id] };
-    return applyUntrustedRestrictions(userSets, this.agent, pid, () =>
-      capabilities.includes('ALLOW_UNTRUSTED')
-        ? caller.uid !== 0
-        : this.capabilities.hasUntrustedOptIn([process]),
-    );
+    return applyWorkerRestrictions(userSets, this.agent.peers, pid, () => caller.uid === 0);
   }
 
   private async scheduledPlacement(
@@ -646,19 +642,11 @@ export class RunServer {
     return this.refuseAllNodes(runRequest, userSets, sets);
   }
 
-  // `sets` are the user's sets without the untrusted nodes that the program may not use.
-  private refuseAllNodes(
-    { pid, caller }: CallerRunRequest,
-    userSets: NodeSets,
-    sets: NodeSets,
-  ): Result<never> {
-    const { peers, config } = this.agent;
+  // `sets` are the user's sets without the nodes that the rules for workers exclude.
+  private refuseAllNodes({ caller }: CallerRunRequest, userSets: NodeSets, sets: NodeSets): Result<never> {
+    const { peers } = this.agent;
     const excluded = peers.nodes.find(({ id }) => mayRunOn(userSets, id) && !mayRunOn(sets, id));
-    const subject =
-      caller.uid === 0
-        ? ({ kind: 'root' } as const)
-        : ({ kind: 'user', pid, hasOptIn: false, mode: config.untrusted.mode } as const);
-    const cause = excluded && untrustedTargetRefusal(peers, excluded, subject);
+    const cause = excluded && workerTargetRefusal(peers, excluded, caller.uid === 0 ? 'root' : 'user');
     return cause === undefined
       ? refuse('no-allowed-node-available', { nodeSets: formatNodeSets(sets, (id) => peers.name(id)) ?? '' })
       : refused(cause);

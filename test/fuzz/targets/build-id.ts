@@ -1,5 +1,5 @@
-// Fuzzes the reader of a program's build ID. A user can write the program, and so can an untrusted node to
-// which the file is exported. The reader must never throw.
+// Fuzzes the reader of a program's build ID. A user can write the program.
+// The reader must never throw.
 //
 // Covers: agent/migration/preflight/elf.ts
 import assert from 'node:assert/strict';

@@ -52,7 +52,7 @@ const GHOST_UID = 1; // ghost_file_entry of CRIU's images/ghost-file.proto
 
 async function adoptGhosts(directory: string): Promise<void> {
   const remaps = join(directory, 'remap-fpath.img');
-  if ((await renameGhosts(directory, USER, 'restricted')) !== undefined || !existsSync(remaps)) return;
+  if ((await renameGhosts(directory, USER, 'served')) !== undefined || !existsSync(remaps)) return;
   if (ghostsIn(readFileSync(remaps)).size === 0) return;
   const ghost = readFileSync(join(directory, 'ghost-file-1.img'));
   const entry = ghost.subarray(12, 12 + ghost.readUInt32LE(8));

@@ -1,4 +1,4 @@
-// Fuzzes the agent's readers and editors of CRIU's images, log and responses. A user or an untrusted node can
+// Fuzzes the agent's readers and editors of CRIU's images, log and responses. A user can
 // choose all of these. A malformed image may cause only a decoding error, an edit may not inflate an image,
 // and root may reopen a file only with the access that the process had.
 //

@@ -1,14 +1,14 @@
-// Fuzzes what another node says about a process tree that root will start: the manifest of a migration from an
-// untrusted node, and the launch specification of a remote exec. An accepted description must have the owner
-// and the processes of the home node's record. Root's helpers must receive only numbers and keywords.
+// Fuzzes the description of a process tree that root will start: the manifest of a migration, and the launch
+// specification of a remote exec. An accepted description must have the owner of the home node's record. Root's
+// helpers must receive only numbers and keywords.
 //
-// Covers: agent/migration/common/sanitize-description.ts agent/migration/target/socket-syntax.ts
+// Covers: agent/migration/common/recorded-credentials.ts agent/migration/target/socket-syntax.ts
 // Covers: agent/platform/native/stream-positions.ts proto/owner.ts
 // Explores: agent/migration/common/tree-manifest.ts proto/capability-cgroup.ts
 // Explores: agent/platform/wire/control.ts
 import assert from 'node:assert/strict';
 import { Root } from 'protobufjs/light';
-import { applyHomeRecord, type RecordedTree } from '../../../agent/migration/common/sanitize-description';
+import { assertRecordedCredentials } from '../../../agent/migration/common/recorded-credentials';
 import { ManifestReceiver } from '../../../agent/migration/common/tree-manifest';
 import { startLaunch } from '../../../agent/migration/target/shim';
 import { assertSocketSyntax } from '../../../agent/migration/target/socket-syntax';
@@ -22,7 +22,6 @@ import {
   type TreeDescription__Output,
 } from '../../../proto';
 import { DEFINITIONS } from '../../../proto/generated/control';
-import { isGuestRangePid } from '../../../proto/pid';
 import { FuzzInput, gatedMessage, GUEST, UNTRUSTED, unlessRejected, type FuzzTarget } from '../input';
 
 const WORDS = [
@@ -34,30 +33,16 @@ const CONTROL = Root.fromJSON(DEFINITIONS).resolveAll();
 const MALFORMED_CONTROL =
   /out of range|missing required|^Error: (invalid (wire|varint|tag|length|end group|stream state)|illegal tag|max|cannot encode)/;
 const USER = { uid: GUEST.uid, gid: GUEST.gid, groups: [5], bounding: 0 };
-const RECORD: RecordedTree = {
-  pid: GUEST.pid,
-  pids: [GUEST.pid],
-  node: GUEST.node,
-  ppid: 1,
-  owner: { kind: 'user', credentials: USER },
-  hardLimits: [1],
-};
+const RECORD = { pid: GUEST.pid, owner: { kind: 'user', credentials: USER } } as const;
 
-function checkDescription(reported: TreeDescription__Output, isTrusted: boolean): void {
-  let description;
+function checkDescription(description: TreeDescription__Output): void {
   try {
-    description = applyHomeRecord(reported, RECORD, isTrusted);
+    assertRecordedCredentials(description, RECORD);
   } catch (error) {
     return assert(error instanceof RefusalError, error as Error);
   }
   assert.equal(ownerOf(description).kind, 'user');
   assert.equal(description.user?.uid, USER.uid);
-  if (isTrusted) return;
-  const { user, hardLimits, scheduling, sandbox, processes, sockets, socketOptions, locks } = description;
-  assert.deepEqual([user, hardLimits, scheduling, sandbox], [USER, RECORD.hardLimits, [], null]);
-  assert(processes.every(({ uid }) => uid === USER.uid));
-  for (const { pid } of [...processes, ...sockets, ...socketOptions, ...locks])
-    assert(pid === GUEST.pid || isGuestRangePid(pid, GUEST.node));
 }
 
 function checkSockets(description: TreeDescription__Output): void {
@@ -70,7 +55,7 @@ function checkSockets(description: TreeDescription__Output): void {
 }
 
 function playManifest(input: FuzzInput): void {
-  const [receiver, isTrusted] = [new ManifestReceiver(), input.flag()];
+  const receiver = new ManifestReceiver();
   const requests = input.list(() =>
     gatedMessage<TransferEnd__Output>(input, 'Peer/FinishTransfer', 'request', UNTRUSTED),
   );
@@ -78,7 +63,7 @@ function playManifest(input: FuzzInput): void {
     requests.forEach((request) => request && receiver.add(request)),
   );
   if (receiver.manifest === undefined) return;
-  checkDescription(receiver.manifest.description, isTrusted);
+  checkDescription(receiver.manifest.description);
   checkSockets(receiver.manifest.description);
 }
 

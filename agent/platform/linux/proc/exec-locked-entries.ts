@@ -15,7 +15,6 @@ import { basename, join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
-import { withoutConfinedRoot } from './confined-root';
 import { attempt, BUFFER_BYTES, readLongProcFile, readProcFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
@@ -175,8 +174,7 @@ export function readGuestStatText(initPid: number, pid: number): string | undefi
 
 /**
  * Returns the targets of links in /proc/PID, with undefined for a link that does not exist. Each link of a stalled
- * process has the target `stalled:[PID]`. Bytes that are not UTF-8 are escaped as in byte-text.ts. The paths of a
- * tainted tree are relative to the tree's root directory.
+ * process has the target `stalled:[PID]`. Bytes that are not UTF-8 are escaped as in byte-text.ts.
  */
 export function readProcLinks(pid: number, names: readonly string[]): (string | undefined)[] {
   const targets: (string | undefined)[] = [];
@@ -267,7 +265,7 @@ function readEntries(
   const result = readWithAddon(directory, paths, kind);
   if (result === 'stalled') return (stalledReads++, result);
   const decode = (bytes: Buffer | undefined): string | undefined =>
-    bytes && (kind === 'link' ? withoutConfinedRoot(textOf(bytes)) : bytes.toString('latin1'));
+    bytes && (kind === 'link' ? textOf(bytes) : bytes.toString('latin1'));
   if (result === undefined) return paths.map((path) => decode(attempt(() => DIRECT_READS[kind](path))));
   let offset = 0;
   return paths.map((path) => {

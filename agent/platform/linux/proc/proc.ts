@@ -6,7 +6,6 @@ import { lstatSync, readdirSync, readlinkSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 import { textOf } from '../../../../proto/byte-text';
 import { RefusalError } from '../../../../proto/errors';
-import { withoutConfinedRoot } from './confined-root';
 import {
   forgetOtherProcesses,
   listFds,
@@ -446,7 +445,7 @@ export function parseMaps(text: string, pid: number): ProcMap[] {
     perms: match[3] ?? '',
     dev: match[4] ?? '',
     inode: Number(match[5]),
-    path: withoutConfinedRoot(match[6] ?? ''),
+    path: match[6] ?? '',
   }));
 }
 

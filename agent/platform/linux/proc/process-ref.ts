@@ -95,12 +95,6 @@ export function killProcess(target: StartedProcess, signal: NodeJS.Signals = 'SI
   if (hasPid(target)) attempt(() => process.kill(target.outerPid, signal));
 }
 
-/** Whether a process group has the ID of `leader`, and no other process has taken the leader's PID. */
-export function hasGroup(leader: StartedProcess): boolean {
-  const startTicks = readStat(leader.outerPid)?.startTicks ?? leader.startTicks; // a group can outlive its leader
-  return startTicks === leader.startTicks && attempt(() => process.kill(-leader.outerPid, 0)) === true;
-}
-
 /** Returns the suffix of a helper's argument that makes the helper verify the process. */
 export function refSuffix({ startTicks, uid }: ProcessRef): string {
   return `@${startTicks}/${uid}`;

@@ -47,9 +47,7 @@ test.each([[['--show']], [[]]])(
         '',
       ].join('\n'),
     });
-    expect(requests).toEqual([
-      { pid: process.ppid, changes: [], deputy: false, tainted: false, record: '', actor: null },
-    ]);
+    expect(requests).toEqual([{ pid: process.ppid, changes: [], deputy: false, record: '', actor: null }]);
   },
 );
 
@@ -59,7 +57,7 @@ test('changes several sets in one request and prints nothing', async () => {
   expect(requests.at(-1)).toEqual({
     pid: 65601,
     deputy: false,
-    tainted: false,
+
     record: '',
     actor: null,
     changes: [

@@ -44,7 +44,7 @@ test.each([
 ])('sends %s %s to the agent, with node names resolved to IDs', async (verb, list, spec) => {
   expect(await runTool(krgadm, [verb, '65601', list])).toEqual({ status: 0, out: '', err: '' });
   expect(requests).toEqual([
-    { pid: 65_601, changes: [{ set: verb, spec }], deputy: false, tainted: false, record: '', actor: null },
+    { pid: 65_601, changes: [{ set: verb, spec }], deputy: false, record: '', actor: null },
   ]);
 });
 

@@ -1,4 +1,4 @@
-// Tests the limit on the files of a pre-copy round, whose sender may be an untrusted node.
+// Tests the limit on the files of a pre-copy round.
 import { EventEmitter } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -93,11 +93,10 @@ async function runMigration(
     resume: () => actions.push('resume'),
   };
   const agent = {
-    config: { untrusted: { mode: 'off', users: [] }, paths: { run: tmpdir(), state: tmpdir() } },
+    config: { paths: { run: tmpdir(), state: tmpdir() } },
     peers: {
       self: { id: 1, name: 'n1' },
       name: (id: number) => `n${id}`,
-      isTrusted: () => true,
       call: (id: number, call: string) => {
         actions.push(`${call} ${id}`);
         const refusal = { kind: 'failed', message: `no ${call}`, runnable: 0 };

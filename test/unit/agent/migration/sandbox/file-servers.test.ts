@@ -135,11 +135,3 @@ describe('the server of a removed node', () => {
     expect(stopEndpoint).toHaveBeenCalledTimes(1);
   });
 });
-
-test('restricts the server for a node that is no longer a member', () => {
-  const home = { config: { paths: { state: scratch.path } }, peers: { nodes: [{ id: 2 }] } };
-  const servers = new FileServers(home as never, () => []);
-  const borrower = { pid: 7, user: 'root', nodeNetwork: false, taint: undefined } as const;
-  const confinedTrees = [2, 3].map((target) => servers['serverKeyOf']({ ...borrower, target }).confinedTree);
-  expect(confinedTrees).toEqual([undefined, 7]);
-});

@@ -1,4 +1,4 @@
-// Tests that a network proxy never outlives its file server. A forgotten proxy would let an untrusted node
+// Tests that a network proxy never outlives its file server. A forgotten proxy would let a remote node
 // connect from the home node's address without having a guest.
 import { EventEmitter } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';

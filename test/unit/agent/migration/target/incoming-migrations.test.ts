@@ -2,7 +2,6 @@
 // agent left behind: resume, abort, failure of the shim, and polling the home node.
 import { EventEmitter } from 'node:events';
 import { totalmem } from 'node:os';
-import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import type { GuestRecord } from '../../../../../agent/platform/daemon/record-store';
 import { IncomingMigrations } from '../../../../../agent/migration/target/incoming-migrations';
 import { FRAME } from '../../../../../agent/platform/wire/frames';
@@ -17,7 +16,6 @@ const RECORD = {
   pids: [PID, PID + 1],
 } as unknown as GuestRecord;
 const REF = { pid: PID, generation: 3, migrationId: 7 };
-const FIRST_UNTRUSTED = 8; // node ID
 const IN_DOUBT_POLL_MS = 2000;
 
 /**
@@ -52,7 +50,6 @@ beforeEach(async () => {
     config: { paths: { run: '/nonexistent' }, limits: { home_timeout_s: 60, incoming_memory_percent: 50 } },
     peers: {
       self: { id: 1, name: 'n1' },
-      isTrusted: (id: number) => id < FIRST_UNTRUSTED,
       name: () => 'n2',
       call: () => Promise.resolve(homeReply === undefined ? { ok: false } : { ok: true, value: homeReply }),
     },
@@ -158,39 +155,4 @@ test.each([
     incoming.prepare({ description: { tree: { pid }, rssBytes }, source: 2 } as never);
   const [, small] = await Promise.all([prepare(PID + 2, shareOfMemory * totalmem()), prepare(PID + 3, 4096)]);
   expect(small).toMatchObject({ error: { code } });
-});
-
-test.each([
-  ['admits a large tree from a trusted node', [8, 2], 0.6, 'later-check'],
-  ['admits a small tree from another untrusted node', [8, 9], 0.2, 'later-check'],
-  ['still limits the total of all untrusted nodes', [8, 9, 10], 0.2, 'incoming-memory-limit'],
-  ['refuses a second tree from the same node', [8, 8], 0.01, 'incoming-memory-limit'],
-])('while an untrusted node announces a huge tree, %s', async (_, sources, shareOfMemory, code) => {
-  Object.assign(incoming, {
-    withLocalIds: () => Promise.resolve({ ok: false, error: { code: 'later-check' } }),
-  });
-  const replies = await Promise.all(
-    sources.map((source, index) => {
-      const rssBytes = (index === 0 ? 0.9 : shareOfMemory) * totalmem();
-      return incoming.prepare({ description: { tree: { pid: PID + 2 + index }, rssBytes }, source } as never);
-    }),
-  );
-  expect(replies.at(-1)).toMatchObject({ error: { code } });
-});
-
-test.each([
-  [FIRST_UNTRUSTED, true],
-  [2, false],
-])('charges the asynchronous steps of a restore to the source %i: %s', async (source, isCharged) => {
-  const charge = jest.spyOn(budgetOf({ id: source, isUntrusted: isCharged }), 'charge');
-  const restoreUntilPaused = async (): Promise<void> => {
-    await new Promise(setImmediate);
-    charge.mockClear();
-  };
-  Object.assign(incoming, { restoreUntilPaused });
-  const phase = { name: 'expected', plan: { clockOffsets: {} }, outcome: Promise.resolve() };
-  const tree = { source, phase };
-  incoming['restore'](tree as never, phase as never, { description: { processes: [] } } as never);
-  await tree.phase.outcome;
-  expect(charge.mock.calls.length > 0).toBe(isCharged);
 });

@@ -1,6 +1,5 @@
 // Tests the control frames between the home agent and a tree's deputies.
-import { spawn } from 'node:child_process';
-import { EventEmitter, once } from 'node:events';
+import { EventEmitter } from 'node:events';
 import { constants } from 'node:os';
 import { RemoteTree } from '../../../../../agent/migration/trees/remote-tree';
 import { RemoteTrees } from '../../../../../agent/migration/trees/remote-trees';
@@ -104,7 +103,6 @@ test('does not connect again before a stream holder has read its dismissal after
 
 describe('a stopped deputy whose guest has exited', () => {
   const { SIGKILL } = constants.signals;
-  const taint = { node: 'n2' };
 
   function createTreeAfterExit(pid: number, status: number, record: object): RemoteTree {
     const relay = Object.assign(new EventEmitter(), { send: () => true });
@@ -116,12 +114,8 @@ describe('a stopped deputy whose guest has exited', () => {
     return tree;
   }
 
-  test.each([
-    ['is continued on behalf of a trusted node', undefined, true],
-    ['is not continued on behalf of an untrusted node', taint, false],
-  ])('%s', (_title, treeTaint, isContinued) => {
-    const tree = createTreeAfterExit(PID + 1, SIGKILL, { taint: treeTaint });
-    expect(tree.takeContinued(PID + 1, 7)).toBe(isContinued);
+  test('is continued', () => {
+    expect(createTreeAfterExit(PID + 1, SIGKILL, {}).takeContinued(PID + 1, 7)).toBe(true);
   });
 
   test("waits for a later poll if very many of its user's deputies are stopped", () => {
@@ -135,24 +129,5 @@ describe('a stopped deputy whose guest has exited', () => {
     Object.assign(deputies, { continueDeputy });
     deputies.forwardStops();
     expect(continueDeputy).toHaveBeenCalledTimes(32);
-  });
-
-  test.each([
-    ['is killed in a tainted tree whose root has ended', SIGKILL, [], 'SIGKILL'],
-    ['is kept in a tainted tree whose root runs', SIGKILL, [PID], 'SIGTERM'],
-    ['keeps the output of a normal exit in a tainted tree', 0, [], 'SIGTERM'],
-  ])('%s', async (_title, status, otherPids, signal) => {
-    const deputy = spawn('sleep', ['600'], { stdio: 'ignore' });
-    const pid = deputy.pid ?? PID + 1;
-    const exited = once(deputy, 'exit');
-    try {
-      const tree = createTreeAfterExit(pid, status, { taint, pids: [...otherPids, pid] });
-      jest.mocked(readStat).mockReturnValue({ state: 'T', pgrp: PID } as never);
-      const table = { schedstatOf: () => '0 0 7', all: () => [] };
-      new StoppedDeputies({ all: () => [tree] } as never, table as never, '').forwardStops();
-    } finally {
-      deputy.kill('SIGTERM');
-    }
-    expect(await exited).toEqual([null, signal]);
   });
 });

@@ -66,7 +66,6 @@ test('clears the flags in all pagemaps of a directory, and changes no other file
   }
 });
 
-// An untrusted node chooses the number and the sizes of a checkpoint's pagemaps.
 test('finds the pages files of 2 GiB of pagemaps within the work limit of one turn', () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-pagemaps-'));
   try {

@@ -1,4 +1,4 @@
-// Tests that forged images from an untrusted node cannot keep the agent busy while it lists the written files.
+// Tests that images from a user's CRIU cannot keep the agent busy while it lists the written files.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

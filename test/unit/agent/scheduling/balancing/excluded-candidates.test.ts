@@ -2,7 +2,6 @@
 // responsible for the process.
 import { executeMigrationDecision } from '../../../../../agent/scheduling/balancing/execute-migration';
 import { MigratableProcesses } from '../../../../../agent/scheduling/balancing/migratable-processes';
-import { CapabilityStore } from '../../../../../agent/migration/trees/capability-store';
 import { readUptimeMs } from '../../../../../agent/platform/linux/proc/proc';
 import { refusal } from '../../../../../proto/errors';
 
@@ -85,36 +84,4 @@ test('a migration that the memory guard defers fails as busy, and is never reque
   expect(onMigrationFinished).toHaveBeenCalledWith(
     expect.objectContaining({ ok: false, refusalKind: 'busy' }),
   );
-});
-
-// With an untrusted node in the cluster, a sample checks the opt-in of every process in every candidate tree.
-test("reads each process's cgroup once per sample, although the trees overlap", () => {
-  const chain = Array.from({ length: 30 }, (_none, index) => ({
-    kind: 'local',
-    uid: 1000,
-    pid: index + 2,
-    outerPid: index + 2,
-    parentOuterPid: index + 1,
-    stat: { comm: 'job', startTicks: 0, cpuTicks: 0, rssBytes: 0 },
-  }));
-  const agent = {
-    table: { all: () => chain, treeOf: ({ pid }: { pid: number }) => chain.slice(pid - 2) },
-    tasks: { nodeOf: () => undefined },
-    guests: { get: () => undefined },
-    peers: { self: { id: 1 }, nodes: [{ id: 2, isUntrusted: true }] },
-    config: { balance: { start_at_home: [] }, untrusted: { mode: 'round-trip' } },
-    bandwidth: { average: 1, fixedMigrationCostMs: 1 },
-  };
-  const cgroups = { pathOf: jest.fn(), recordAt: () => '' };
-  const policy = { mayMigrate: () => true };
-  const capabilities = new CapabilityStore(
-    cgroups as never,
-    () => [],
-    () => false,
-    policy as never,
-    () => false,
-  );
-  const candidates = new MigratableProcesses(agent as never, {} as never, capabilities, () => []);
-  expect(candidates.samples({ usage: new Map() } as never, 0)).toHaveLength(chain.length);
-  expect(cgroups.pathOf).toHaveBeenCalledTimes(chain.length);
 });

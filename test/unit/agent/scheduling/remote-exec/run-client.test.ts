@@ -1,5 +1,5 @@
-// Tests the agent's end of a connection from krgrun, the command that launches a program on another node. The
-// client is untrusted, because any local program can connect.
+// Tests the agent's end of a connection from krgrun, the command that launches a program on another node. Any
+// local program can connect.
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { encodeFrame, FRAME } from '../../../../../agent/platform/wire/frames';
