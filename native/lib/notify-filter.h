@@ -19,8 +19,7 @@
 
 #include <stdbool.h>
 
-/* Returns whether the kernel can install the filter. That needs Linux 5.19, and no other filter's listener.
- */
+/* Returns whether the kernel can install the filter. A container's filter with a listener prevents that. */
 bool can_install_notify_filter(void);
 
 /*

@@ -33,8 +33,7 @@ static bool install(const struct sock_filter *instructions, size_t size) {
     const struct sock_fprog filter = {(unsigned short)(size / sizeof *instructions),
                                       (void *)(uintptr_t)instructions};
     /*
-     * Without SPEC_ALLOW, kernels before 5.16 enable slow speculative-execution mitigations for a filtered
-     * process.
+     * Without SPEC_ALLOW, the boot option spec_store_bypass_disable=seccomp slows a filtered process down.
      */
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0;
 }

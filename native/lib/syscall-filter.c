@@ -78,7 +78,7 @@ static int set_attributes(scmp_filter_ctx filter) {
         {SCMP_FLTATR_CTL_NNP, 1},
         {SCMP_FLTATR_CTL_TSYNC, 1},
         {SCMP_FLTATR_API_SYSRAWRC, 1},
-        /* Kernels before 5.16 would otherwise enable slow speculative-execution mitigations. */
+        /* The boot option spec_store_bypass_disable=seccomp would otherwise slow the process down. */
         {SCMP_FLTATR_CTL_SSB, 1},
     };
     int result = 0;

@@ -27,7 +27,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { FUSE_MINOR = 31 }; /* no newer feature is used, and older kernels support this version */
+enum { FUSE_MINOR = 31 }; /* no newer feature is used */
 
 /*
  * How long the kernel caches the existence of a process. If the process exits within this time, reads fail as
@@ -42,7 +42,6 @@ static const uint32_t SIZE_TTL_NS = 200000000;
 
 enum { MAX_FILE_BYTES = 262144 };
 
-static bool needs_open_replies = true;
 /* False for a user's private mount, which shows only what the agent has given to that user's krgtop. */
 static bool is_shared_mount;
 
@@ -68,7 +67,6 @@ static void handle_init(int device, const struct fuse_in_header *request, const 
                                      .max_write = 4096,
                                      .time_gran = 1};
     response.flags = offer->flags & (FUSE_DO_READDIRPLUS | FUSE_PARALLEL_DIROPS | FUSE_AUTO_INVAL_DATA);
-    needs_open_replies = (offer->flags & FUSE_NO_OPEN_SUPPORT) == 0;
     response.max_background = 16;
     response.congestion_threshold = 12;
     reply(device, request, 0, &response, sizeof response);
@@ -150,13 +148,13 @@ static void handle_getattr(int device, const struct fuse_in_header *request) {
 }
 
 /*
- * After one ENOSYS reply to OPEN, a kernel with FUSE_NO_OPEN_SUPPORT opens and closes files without
+ * After one ENOSYS reply to OPEN, the kernel opens and closes files without
  * contacting the server, which halves the number of requests. OPENDIR still gets a reply, because the kernel
  * would otherwise list directories from its cache.
  */
 static void handle_open(int device, const struct fuse_in_header *request) {
     struct fuse_open_out response = {.fh = 0};
-    reply(device, request, request->opcode == FUSE_OPEN && !needs_open_replies ? ENOSYS : 0, &response,
+    reply(device, request, request->opcode == FUSE_OPEN ? ENOSYS : 0, &response,
           sizeof response);
 }
 

@@ -84,7 +84,7 @@ static int poll_events(int fd) {
     return poll(&state, 1, 0) == 1 ? state.revents : 0;
 }
 
-/* Whether an unread message carries descriptors (SCM_RIGHTS). The field exists since Linux 5.6. */
+/* Whether an unread message carries descriptors (SCM_RIGHTS). */
 static bool has_unread_descriptors(int fd) {
     char path[40], info[512];
     snprintf(path, sizeof path, "/proc/self/fdinfo/%d", fd);

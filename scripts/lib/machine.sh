@@ -2,7 +2,7 @@
 # missing_* function prints what this machine lacks, as a phrase that fits after "Missing: ", or prints
 # nothing. The checks need only bash and coreutils, because they run before anything is installed.
 
-oldest_kernel=5.15
+oldest_kernel=6.1
 
 # The capabilities that the agent, CRIU and krglab use, as NAME:BIT (see capabilities(7)).
 needed_capabilities='SYS_ADMIN:21 NET_ADMIN:12 SYS_PTRACE:19 SYS_TIME:25 SYS_NICE:23 DAC_READ_SEARCH:2

@@ -26,7 +26,7 @@ const FLOCK_NOTES = {
   hook: '',
   filter:
     "; directory locks of root's guests do not exclude other nodes, and a signal can interrupt other guests' flock (the remedy is Linux 6.8 and the security module bpf)",
-  none: "; guests' directory locks do not exclude other nodes (needs Linux 5.19; for root's guests, Linux 6.8 and the security module bpf)",
+  none: "; guests' directory locks do not exclude other nodes (the agent cannot install a seccomp listener, as in a container that has one already)",
 };
 const NOT_FOR_ROOTLESS = skipped('not needed by a rootless agent');
 

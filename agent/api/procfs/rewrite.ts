@@ -47,10 +47,7 @@ const MIDDLE_ADDRESSES = { before: 3, zeros: 5 }; // keep vsize, rss and rsslim;
 // Keep rt_priority to cguest_time; zero start_data to env_end, and the exit code.
 const TAIL_ADDRESSES = { before: 5, zeros: 8 };
 
-/**
- * Rewrites and splits a line of /proc/PID/stat. On old kernels, the fields after the processor are missing
- * and `tail` is empty.
- */
+/** Rewrites and splits a line of /proc/PID/stat. */
 export function splitStat(text: string, relations: Relations): SplitStat {
   const commEnd = text.lastIndexOf(')');
   const start = endOfField(text, commEnd + 1, FIELD.startTicks - FIELD.state) + 1;
@@ -61,8 +58,8 @@ export function splitStat(text: string, relations: Relations): SplitStat {
     head: `${relations.pid} ${text.slice(text.indexOf('('), commEnd + 1)} ${rewriteStatHead(text.slice(commEnd + 2, start - 1), relations)}`,
     startTicks: relations.startTicks ?? Number(text.slice(start, middle - 1)),
     middle: zeroAddressFields(text.slice(middle, processor - 1), MIDDLE_ADDRESSES),
-    processor: Number(end < 0 ? text.slice(processor) : text.slice(processor, end)),
-    tail: end < 0 ? '' : zeroAddressFields(text.slice(end + 1).trimEnd(), TAIL_ADDRESSES),
+    processor: Number(text.slice(processor, end)),
+    tail: zeroAddressFields(text.slice(end + 1).trimEnd(), TAIL_ADDRESSES),
   };
 }
 

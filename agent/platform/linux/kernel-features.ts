@@ -1,9 +1,9 @@
-// The kernel versions that krg and its optional features need, for `krgadm doctor`. See
+// The kernel versions that krg and its optional features need, for the agent's start and `krgadm doctor`. See
 // docs/reference/kernels.md for the complete list.
 import { readFile } from 'node:fs/promises';
 
 /** The oldest supported kernel. */
-export const MIN_KERNEL = '5.15';
+export const MIN_KERNEL = '6.1';
 
 /** The oldest kernel that can confine a tainted tree; see native/lib/confine-guest.c. */
 const MIN_CONFINEMENT_KERNEL = '5.19';
@@ -14,7 +14,6 @@ const BACKGROUND_COLLECTOR_KERNEL = '6.9';
 
 /** The features that need a newer kernel than `MIN_KERNEL`, oldest first. */
 export const KERNEL_FEATURES: readonly { readonly since: string; readonly feature: string }[] = [
-  { since: '6.1', feature: "post-copy of ordinary users' processes" },
   { since: '6.7', feature: 'pre-copy without soft-dirty page tracking' },
   { since: '6.9', feature: 'recovery from a killed homefs worker' },
   { since: BACKGROUND_COLLECTOR_KERNEL, feature: 'accepting tainted processes, unless backported' },
@@ -22,6 +21,14 @@ export const KERNEL_FEATURES: readonly { readonly since: string; readonly featur
   { since: '6.14', feature: 'protection of PID ranges from fork storms' },
   { since: '6.15', feature: 'krgwait for processes that were already reaped' },
 ];
+
+/** @throws if the kernel `release` is older than `MIN_KERNEL` */
+export function requireSupportedKernel(release: string): void {
+  if (isKernelAtLeast(release, MIN_KERNEL)) return;
+  throw new Error(
+    `krg needs Linux ${MIN_KERNEL} or later, and this machine runs ${release}. Boot a newer kernel; on Ubuntu 22.04, install linux-generic-hwe-22.04.`,
+  );
+}
 
 /** Returns whether a kernel release, such as `6.1.0-28-amd64`, is `version` (MAJOR.MINOR) or later. */
 export function isKernelAtLeast(release: string, version: string): boolean {

@@ -1,6 +1,5 @@
 // Tests the signals that bypass the deputy: those of krgkill for a child or a process group that a guest has
 // created, and those between the guests of one node. See agent/migration/source/direct-signals.ts.
-import { release } from 'node:os';
 import { parseAlias } from '../../../proto/pid';
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, migrateTo } from '../../helpers/migration';
@@ -192,8 +191,6 @@ test('delivers each signal once during repeated migrations', async () => {
   await expectCount(counter, toGroup + toChild);
 });
 
-// The seccomp filter that reports a guest's kill needs Linux 5.19.
-if (release().localeCompare('5.19', 'en', { numeric: true }) >= 0)
   test("delivers a guest's signal for another guest that is leaving the same node", async () => {
     const { lab } = crashLab;
     const start = (script: string): TestProcess =>

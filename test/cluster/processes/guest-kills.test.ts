@@ -1,7 +1,6 @@
 // Tests an ordinary user's kill(2) on a remote node for processes on other nodes (native/init/kill-relay.h), and
 // that the seccomp filter behind it neither prevents a migration nor hides a program's own confinement.
 import { readFileSync } from 'node:fs';
-import { release } from 'node:os';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
 import { waitUntilConnected } from '../../helpers/node-client';
@@ -59,7 +58,6 @@ async function drive(driver: string): Promise<string[]> {
   return stdout.trim().split('\n');
 }
 
-if (release().localeCompare('5.19', 'en', { numeric: true }) >= 0)
   describe("a guest's kill", () => {
     test("tells a living, a dead and another user's process at home apart, wherever the caller runs", async () => {
       const lines = await drive(`
@@ -155,4 +153,3 @@ end(child, living)`);
       expect(lines).toEqual(['ready', 'ok', 'ok']);
     }, 120_000);
   });
-else test('needs Linux 5.19', () => undefined);

@@ -27,7 +27,7 @@ const problemsWith = (changes: Partial<Facts>): string[] =>
 
 test.each<[string, Partial<Facts>]>([
   ['a healthy node', { peers: [peer(2)] }],
-  ['the oldest supported kernel', { kernel: { ...HEALTHY.kernel, release: '5.15.0-91-generic' } }],
+  ['the oldest supported kernel', { kernel: { ...HEALTHY.kernel, release: '6.1.0-28-amd64' } }],
   ['a skew that the network delay can explain', { peers: [peer(2, { skewMs: 4000, uncertaintyMs: 3000 })] }],
   ['a user that exists on one node only', { peers: [peer(2, { users: [{ uid: 1001, name: 'bob' }] })] }],
   ['a rootless agent without cgroups', { isRootless: true, cgroups: undefined }],
@@ -36,7 +36,7 @@ test.each<[string, Partial<Facts>]>([
 });
 
 test.each<[RegExp, Partial<Facts>]>([
-  [/^failure kernel: Linux 5\.4\.0 is too old.*5\.15/, { kernel: { ...HEALTHY.kernel, release: '5.4.0' } }],
+  [/^failure kernel: Linux 5\.19\.0 is too old.*6\.1/, { kernel: { ...HEALTHY.kernel, release: '5.19.0' } }],
   [/^failure kernel: .*CHECKPOINT_RESTORE/, { kernel: { ...HEALTHY.kernel, canCheckpoint: false } }],
   [/^failure kernel: [^]*modprobe fuse/, { kernel: { ...HEALTHY.kernel, missingDevices: ['/dev/fuse'] } }],
   [/^failure cgroups: .*not mounted/, { cgroups: undefined }],

@@ -62,9 +62,6 @@ test('overrides the state in both stat and status, as for a frozen guest', () =>
   );
 });
 
-test('splits the stat line of an old kernel, which ends at the processor field', () => {
-  expect(splitStat(`1 (x) R ${fields(4, 39)}\n`, LOCAL_RELATIONS)).toMatchObject({ processor: 39, tail: '' });
-});
 
 test('writes cluster PIDs into status and hides the nested PID namespace', () => {
   const text =
