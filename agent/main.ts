@@ -3,11 +3,9 @@ import { setFlagsFromString } from 'node:v8';
 import { disableInspectorSignal } from '../proto/inspector-signal';
 import { loadBundle } from './bundle';
 import { RUN_TIME_FLAGS } from './platform/config/node-flags';
-import { limitImplicitBuffers } from './platform/daemon/buffer-sizes';
 import { setProcessTitle } from './platform/linux/process-title';
 
 disableInspectorSignal(process);
-limitImplicitBuffers();
 setProcessTitle('krgd', process.argv.slice(2));
 const { krgd } = loadBundle();
 // After loading, because V8 rejects a code cache that was created with other flags.

@@ -4,7 +4,6 @@
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/sandbox.h"
-#include "lib/shared-descriptor.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -19,7 +18,6 @@ bool open_port_barrier(struct port_barrier *barrier) {
     static const struct timeval SEND_TIMEOUT = {.tv_sec = PORT_BARRIER_TIMEOUT_MS / 1000};
     static const sa_family_t AUTOBIND = AF_UNIX;
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    disable_fd_passing(fd); /* discarding a guest's lingering socket would block the caller */
     *barrier = (struct port_barrier){.socket = fd, .counters = open_socket_counters(), .idle_udp_count = -1};
     barrier->is_open = fd >= 0 && bind(fd, (const void *)&AUTOBIND, sizeof AUTOBIND) == 0 &&
                        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &SEND_TIMEOUT, sizeof SEND_TIMEOUT) == 0;

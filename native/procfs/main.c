@@ -154,8 +154,7 @@ static void handle_getattr(int device, const struct fuse_in_header *request) {
  */
 static void handle_open(int device, const struct fuse_in_header *request) {
     struct fuse_open_out response = {.fh = 0};
-    reply(device, request, request->opcode == FUSE_OPEN ? ENOSYS : 0, &response,
-          sizeof response);
+    reply(device, request, request->opcode == FUSE_OPEN ? ENOSYS : 0, &response, sizeof response);
 }
 
 static void handle_read(int device, const struct fuse_in_header *request,

@@ -824,11 +824,10 @@ export const PROCESS_STATE_REFUSALS = {
   'stalled-in-execve': {
     kind: 'cannot-move',
     message: ({ pid }: { pid: number }) =>
-      `krg cannot inspect this user's process ${pid}, because the process has stalled inside execve or close, or its entries in /proc are too slow to read`,
+      `krg cannot inspect this user's process ${pid}, because the process has stalled inside execve or close`,
     summary:
-      'A process of the same user is or was just blocked in execve or close, or too slow to inspect, and may share resources with the tree.',
-    remedy:
-      'Check for a file system that does not respond, or for thousands of stacked mounts. Retry 15 s after the process has continued.',
+      'A process of the same user is or was just blocked in execve or close, and may share resources with the tree.',
+    remedy: 'Check for a file system that does not respond. Retry 15 s after the process has continued.',
   },
   'file-system-timeout': {
     kind: 'cannot-move',

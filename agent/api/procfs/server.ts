@@ -3,7 +3,6 @@
 // (proto/native/control.proto), because starting gRPC would take longer than a whole run of ps.
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
-import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import type { ProcFileReply } from '../../../proto';
 import { formatRefusal } from '../../../proto/errors';
 import type { CallerCheck } from '../../migration/trees/caller-check';
@@ -34,7 +33,6 @@ export class ViewServer {
 
   /** Serves the requests on a connection until the client disconnects. */
   serve(socket: Socket, caller: LocalCaller): void {
-    coalesceQueuedChunks(socket);
     this.readRequests(socket, caller).catch(() => socket.destroy()); // the client has gone, or has sent an invalid request
   }
 

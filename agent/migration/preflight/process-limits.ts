@@ -5,7 +5,7 @@ import { constants } from 'node:os';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { attempt, readStackStart, readStatusText } from '../../platform/linux/proc/proc';
 import { readProcFile } from '../../platform/linux/proc/read-text';
-import { searchLiveThread } from '../../platform/linux/proc/threads';
+import { findLiveThread } from '../../platform/linux/proc/threads';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { ProcessFd } from '../../platform/native/channel';
 import { directionOf, isPipe } from './plan-descriptors';
@@ -152,6 +152,6 @@ export function liveThreadOf({ stat, outerPid }: NodeProcess): number {
 }
 
 function findOtherLiveThread(outerPid: number): number | undefined {
-  const { tid } = searchLiveThread(outerPid);
+  const tid = findLiveThread(outerPid);
   return tid === outerPid ? undefined : tid;
 }

@@ -10,7 +10,7 @@ import { refusal } from '../../../proto/errors';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { unlessStalled } from '../../platform/linux/proc/exec-locked-entries';
 import { readStat, type ProcStat } from '../../platform/linux/proc/proc';
-import { searchLiveThread } from '../../platform/linux/proc/threads';
+import { findLiveThread } from '../../platform/linux/proc/threads';
 
 type Lineage = Pick<ProcStat, 'ppid' | 'startTicks'>;
 
@@ -26,7 +26,7 @@ export function uncheckedChildReason(
   const checkedPids = new Set(checked.map(({ outerPid }) => outerPid));
   const others = Cgroups.pidsInSubtree(freezeCgroup).filter((member) => !checkedPids.has(member));
   const found = unlessStalled(() => ({
-    hidden: findDescendant(others.filter(mayHaveLiveThread), checkedPids, readStat),
+    hidden: findDescendant(others.filter(hasLiveThread), checkedPids, readStat),
   }));
   // The agent may have no stat of a stalled process, which would then pass for an exited one.
   if (found === undefined) return refusal('unchecked-child', { pid, comm: '?' });
@@ -64,7 +64,6 @@ export function findDescendant(
 }
 
 // The main thread alone does not decide, because other threads can outlive the main thread.
-function mayHaveLiveThread(outerPid: number): boolean {
-  const { tid, isComplete } = searchLiveThread(outerPid);
-  return tid !== undefined || !isComplete;
+function hasLiveThread(outerPid: number): boolean {
+  return findLiveThread(outerPid) !== undefined;
 }

@@ -3,8 +3,6 @@
 // the child process that runs the user's code (task/runner.ts). The runner is killed when the stream to the
 // home node closes.
 import { getPriority, setPriority } from 'node:os';
-import { Readable } from 'node:stream';
-import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
 import { isDelta } from '../../../task/delta';
 import { TaskRunner } from '../../../task/runner';
 import { refuse, type Refusal, type Result, type TaskStart__Output } from '../../../proto';
@@ -214,7 +212,6 @@ export class HostedTask {
       detached: true, // a signal to the task's process group must not reach the agent
       freeBytes: () => this.environment.freeBytesFor(start.uid),
     });
-    for (const pipe of runner.process.stdio) if (pipe instanceof Readable) coalesceQueuedChunks(pipe);
     const { pid } = runner;
     if (runAsCommand === undefined && pid !== undefined)
       attempt(() => setPriority(pid, getPriority() + NICE_INCREMENT));

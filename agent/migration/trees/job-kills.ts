@@ -3,7 +3,7 @@
 import { constants } from 'node:os';
 import { readOomKills } from '../../platform/linux/proc/machine';
 import { readStatus } from '../../platform/linux/proc/proc';
-import { searchLiveThread } from '../../platform/linux/proc/threads';
+import { findLiveThread } from '../../platform/linux/proc/threads';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 
 const { SIGKILL } = constants.signals;
@@ -41,6 +41,6 @@ export function watchRunning(listMembers: () => readonly number[], pid: number):
   return () => {
     outerPid ??= listMembers().find(isProcess);
     if (outerPid === undefined) return false;
-    return isProcess(outerPid) && searchLiveThread(outerPid).tid !== undefined;
+    return isProcess(outerPid) && findLiveThread(outerPid) !== undefined;
   };
 }

@@ -1,4 +1,4 @@
-// Timed waits for a shared promise, which an attacker may keep pending forever. Promise.race would leak
+// Timed waits for a shared promise, which a hung helper may keep pending forever. Promise.race would leak
 // memory here, because a pending promise retains the reactions of every race.
 
 const waitersByPromise = new WeakMap<Promise<unknown>, Set<() => void>>();

@@ -1,7 +1,6 @@
 // The side of worker-pool.ts that runs in a worker thread, and the messages between the two threads. Also has
 // the check with which work that starts on the main thread finds out that it belongs in a worker.
 import { isMainThread, parentPort } from 'node:worker_threads';
-import { limitImplicitBuffers } from './buffer-sizes';
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 
 /** `T` if a message can carry `T`. A function in `T` makes the type check fail. */
@@ -44,7 +43,6 @@ export function unwrap(outcome: Outcome): Promise<unknown> {
 
 /** Makes this worker thread run `handle` for each job of its pool. */
 export function serveJobs<Job, Calls>(handle: (job: Job, call: CallMain<Calls>) => Promise<unknown>): void {
-  limitImplicitBuffers();
   const send = (message: FromWorker): void => parentPort?.postMessage(message);
   const pendingCalls = new Map<number, (outcome: Outcome) => void>();
   let lastCall = 0;

@@ -55,7 +55,6 @@ const SHARED_PREFIX = '@';
 const OMITTED_SUFFIX = '.omitted';
 // Tasks run in `tasks/SHARED_LEVELS/processes`, because a cgroup that enables controllers cannot have processes.
 const TASK_LEAF = 'processes';
-const MAX_DEPTH = 16; // see `outerLevelsOf`
 const SHARED_LEVELS_PATTERN = /(?<=\/)@[^/]*\//g;
 
 /** The kernel has not completed the freeze or the kill of a cgroup in time. */
@@ -372,18 +371,11 @@ export class Cgroups {
     return attempt(() => readCgroupFile(job, 'cgroup.events'))?.includes('populated 1') !== true;
   }
 
-  // Returns the outermost MAX_DEPTH cgroups on a path, innermost first, without the root cgroup. Every walk over
-  // a user's cgroups must use this method, because a user can nest delegated cgroups thousands of levels deep.
-  private outerLevelsOf(cgroup: string): string[] {
+  // Returns a cgroup and its ancestors, innermost first, without the root cgroup.
+  private levelsOf(cgroup: string): string[] {
     const levels: string[] = [];
-    const innermost = cgroup.split('/', this.mount.split('/').length + MAX_DEPTH).join('/');
-    for (let path = innermost; path.startsWith(`${this.mount}/`); path = dirname(path)) levels.push(path);
+    for (let path = cgroup; path.startsWith(`${this.mount}/`); path = dirname(path)) levels.push(path);
     return levels;
-  }
-
-  private selfAndOuterLevelsOf(cgroup: string): string[] {
-    const levels = this.outerLevelsOf(cgroup);
-    return levels.length < MAX_DEPTH || levels[0] === cgroup ? levels : [cgroup, ...levels];
   }
 
   /** Returns the combined limits of a cgroup directory and its ancestors, or undefined if nothing is limited. */
@@ -394,7 +386,7 @@ export class Cgroups {
       // Most of the files are missing, and an exception costs far more than the check.
       return existsSync(cgroupFile(path, file)) ? readLimit(path, file) : undefined;
     };
-    for (const path of this.outerLevelsOf(cgroup))
+    for (const path of this.levelsOf(cgroup))
       found.push({ path, cpu: read(path, 'cpu'), memory: read(path, 'memory'), pids: read(path, 'pids') });
     return sharedLimits(found);
   }
@@ -476,7 +468,7 @@ export class Cgroups {
 
   /** Whether a freeze was requested for the cgroup or for any ancestor. */
   isFrozenOrUnderFrozen(path: string): boolean {
-    return this.selfAndOuterLevelsOf(path).some((level) => Cgroups.isFrozenItself(level));
+    return this.levelsOf(path).some((level) => Cgroups.isFrozenItself(level));
   }
 
   /** Whether a freeze was requested for this cgroup itself, regardless of its ancestors. */
@@ -486,8 +478,7 @@ export class Cgroups {
 
   /** Whether a non-root user owns the cgroup or an ancestor, and can therefore freeze the cgroup. */
   isUserControlled(path: string): boolean {
-    const levels = this.selfAndOuterLevelsOf(path);
-    return levels.length > MAX_DEPTH || levels.some(isOwnedByUser);
+    return this.levelsOf(path).some(isOwnedByUser);
   }
 
   // Returns the cgroups that contain a process, innermost first, without the root cgroup and any capability
@@ -495,7 +486,7 @@ export class Cgroups {
   private foreignAncestorsOf(pid: number): string[] {
     const current = this.pathOf(pid);
     if (current === undefined || this.nameOf(pid) !== undefined) return [];
-    return this.selfAndOuterLevelsOf(this.recordAt(current) === '' ? current : dirname(current));
+    return this.levelsOf(this.recordAt(current) === '' ? current : dirname(current));
   }
 
   /** Removes a capability record cgroup if it contains no process, and awaits none. */
@@ -525,14 +516,10 @@ export class Cgroups {
     if (owner !== undefined) chownSync(cgroupFile(path), owner.uid, owner.gid);
   }
 
-  /**
-   * Returns the cgroup to which a process returns after a freeze: `origin`, which is recreated if necessary. Of a
-   * removed origin that a user has nested deeply, only the outer levels are recreated.
-   */
+  /** Returns the cgroup to which a process returns after a freeze: `origin`, which is recreated if necessary. */
   restoreOrigin(origin: string): string {
-    const path = existsSync(cgroupFile(origin)) ? origin : (this.outerLevelsOf(origin)[0] ?? origin);
-    Cgroups.ensure(path);
-    return path;
+    Cgroups.ensure(origin);
+    return origin;
   }
 
   /**
@@ -547,7 +534,7 @@ export class Cgroups {
       Cgroups.tryAdd(this.restoreOrigin(origin), process);
       return true;
     } catch (error) {
-      const delegated = delegatedLevels(this.selfAndOuterLevelsOf(origin));
+      const delegated = delegatedLevels(this.levelsOf(origin));
       if (delegated.length === 0) throw error;
       return delegated.some((level) => this.enterAtOrBelow(level, process)) || !hasPid(process);
     }

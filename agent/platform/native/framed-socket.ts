@@ -2,7 +2,6 @@
 // forwarded without copying.
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import { coalesceQueuedChunks } from '../daemon/coalesce-chunks';
 import { encodeFrame, FRAME, FrameReader, type ReceivedFrame } from '../wire/frames';
 import { collectGarbage } from '../daemon/garbage-collector';
 import { Throttle, type TimeBudget } from '../daemon/throttle';
@@ -31,7 +30,6 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
 
   constructor(protected readonly socket: Socket) {
     super();
-    coalesceQueuedChunks(socket);
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
     socket.on('close', () => this.emit('close'));
     socket.on('drain', () => this.emit('drain'));

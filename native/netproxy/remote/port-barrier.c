@@ -8,7 +8,6 @@
 #include "lib/agent-link.h"
 #include "lib/clock.h"
 #include "lib/port-barrier.h"
-#include "lib/shared-descriptor.h"
 #include "netproxy/listening-ports.h"
 #include "netproxy/remote/guest-ports.h"
 #include "netproxy/remote/port-reservations.h"
@@ -38,7 +37,6 @@ bool open_barrier_socket(void) {
     static const int BUFFER_BYTES = MAX_CALLERS * 1024;
     barrier_socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     setsockopt(barrier_socket, SOL_SOCKET, SO_SNDBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES);
-    disable_fd_passing(barrier_socket);
     return bind(barrier_socket, (const void *)&PORT_BARRIER_ADDRESS, PORT_BARRIER_ADDRESS_BYTES) == 0;
 }
 

@@ -6,9 +6,6 @@ import { readLockedFile, readStatusFile } from './exec-locked-entries';
 import { attempt, listTasks, parseStat, PF_EXITING, readStat, type ProcStat } from './proc';
 import { readProcFile } from './read-text';
 
-// A tracer can keep any number of exited threads in a process's list.
-const MAX_SEARCHED_THREADS = 128;
-
 /**
  * Reads the stat of one thread. Never use `readStat` for a thread other than the main thread: /proc/TID/stat sums up
  * all threads, so a loop over the threads would take quadratic time.
@@ -19,22 +16,11 @@ export function readThreadStat(pid: number, tid: number): ProcStat | undefined {
   return text === undefined ? undefined : parseStat(text);
 }
 
-/** The result of `searchLiveThread`. */
-export interface LiveThreadSearch {
-  /** A thread that is not exiting, preferably the main thread. */
-  readonly tid: number | undefined;
-  /** False if the process has further threads, which have not been examined. */
-  readonly isComplete: boolean;
-}
-
-/** Searches the oldest and the newest threads of a process for one that is not exiting. */
-export function searchLiveThread(pid: number): LiveThreadSearch {
+/** Returns a thread of a process that is not exiting, preferably the main thread. */
+export function findLiveThread(pid: number): number | undefined {
   const isLive = (tid: number): boolean =>
     ((readThreadStat(pid, tid)?.flags ?? PF_EXITING) & PF_EXITING) === 0;
-  if (isLive(pid)) return { tid: pid, isComplete: true };
-  const tids = listTasks(pid).filter((tid) => tid !== pid);
-  const omitted = tids.splice(MAX_SEARCHED_THREADS / 2, Math.max(0, tids.length - MAX_SEARCHED_THREADS));
-  return { tid: tids.find(isLive), isComplete: omitted.length === 0 };
+  return isLive(pid) ? pid : listTasks(pid).find(isLive);
 }
 
 /**
