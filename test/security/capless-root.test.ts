@@ -2,7 +2,7 @@
 // change their soft limits, and write root's files in every directory that it shares with them.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { startLab } from '../helpers/lab';
+import { sharedLab } from '../helpers/shared-lab';
 
 const DIST = join(__dirname, '../../dist');
 
@@ -20,7 +20,7 @@ test.each([
 });
 
 test('`krgadm doctor` tests CRIU without a temporary directory', async () => {
-  const lab = await startLab();
+  const lab = await sharedLab();
   const doctor = 'rm /run/krg/criu-self-test; TMPDIR=/nonexistent krgadm doctor';
   expect((await lab.exec('n1', ['sh', '-c', doctor])).stdout).toContain('self-test passed');
 });

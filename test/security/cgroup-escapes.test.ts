@@ -1,10 +1,14 @@
 // Tests that a process cannot leave a service's cgroup through the agent's own cgroups: the freeze cgroup of a
 // migration, and the cgroup of a capability record.
+import { chownSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { Cgroups } from '../../agent/platform/linux/cgroups';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
-import { startLab, type Lab } from '../helpers/lab';
+import type { Lab } from '../helpers/lab';
 import type { CommandResult } from '../helpers/running';
+import { scratchDirectory } from '../helpers/scratch';
+import { sharedLab } from '../helpers/shared-lab';
 
 const CONFINE = `python3 ${join(__dirname, '../fixtures/confine.py')}`;
 const DIST = join(__dirname, '../../dist/agent');
@@ -20,8 +24,12 @@ const enterService = (name: string): string => `
   mkdir -p $service; chown -R ${ATTACKER} $service; echo $$ >$service/cgroup.procs`;
 
 beforeAll(async () => {
-  process.env.KRG_FAILPOINTS = '1';
-  lab = await startLab();
+  lab = await sharedLab();
+});
+afterAll(async () => {
+  await shell(`slice=$(findmnt -nt cgroup2 -o TARGET | tail -1)/slice; echo 1 >$slice/cgroup.kill
+    while grep -q 'populated 1' $slice/cgroup.events; do sleep 0.01; done; find $slice -depth -type d -delete`);
+  await lab.stop();
 });
 
 test('keeps a process with a changing PID in a restricted cgroup', async () => {
@@ -167,7 +175,7 @@ test.each([
   },
 );
 
-// A user achieves that with a file lease, which recent kernels refuse on cgroup files. A read-only mount works anywhere.
+// A read-only mount stands in for the changes with which the cgroup's owner can make the move fail.
 describe('a process whose cgroup refuses its return', () => {
   /** Runs `command PID` as root for a process in the new service `name`, and returns the process's cgroup. */
   async function cgroupAfter(name: string, command: string): Promise<string> {
@@ -243,4 +251,17 @@ test.each([
   const { stdout } = await shell(`${enterService(name.replace(' ', '-'))}; mkdir $service/roots
     ${process.execPath} -e '${script}' $service/roots/forged; stat -c %u $service/roots/forged`);
   expect(stdout).toBe(`${ATTACKER}\n`);
+});
+
+test("forgets a capability record that a user has replaced with a cgroup of the user's", () => {
+  const scratch = scratchDirectory();
+  const cgroups = Object.assign(new Cgroups(), { mount: scratch.path }) as unknown as Cgroups;
+  const record = cgroups.createRecordCgroup('record', scratch.path);
+  cgroups['reservedUntilMs'].clear();
+  mkdirSync(join(record, 'child'));
+  chownSync(record, ATTACKER, ATTACKER);
+  expect(cgroups.recordPaths()).toEqual([record]);
+  cgroups.removeRecordIfEmpty(record);
+  scratch.remove();
+  expect(cgroups.recordPaths()).toEqual([]);
 });

@@ -12,7 +12,7 @@ import type { NodeProcess } from '../../agent/platform/linux/process-table';
 import { ProcessTable } from '../../agent/platform/linux/process-table';
 import type * as Probe from '../../agent/platform/native/confinement-probe';
 import type * as Files from '../../agent/platform/native/user-files';
-import { withLab } from '../helpers/lab';
+import { sharedLab } from '../helpers/shared-lab';
 import { scratchDirectory } from '../helpers/scratch';
 import { createProcessTable } from '../helpers/process-table';
 
@@ -143,14 +143,14 @@ test.each([
   );
 });
 
-test("a user's large tree migrates, and so does a tree on a node with a huge table of sockets", () =>
-  withLab({ nodes: 2 }, async (lab) => {
-    const asUser = (script: string): Promise<string> =>
-      lab.output('n1', ['setpriv', '--reuid=1000', '--regid=1000', '--clear-groups', 'bash', '-ec', script], {
-        cwd: '/tmp',
-        timeoutMs: 120_000,
-      });
-    const migrate = (setup: string): string => `d=$(mktemp -d)
+test("a user's large tree migrates, and so does a tree on a node with a huge table of sockets", async () => {
+  const lab = await sharedLab();
+  const asUser = (script: string): Promise<string> =>
+    lab.output('n1', ['setpriv', '--reuid=1000', '--regid=1000', '--clear-groups', 'bash', '-ec', script], {
+      cwd: '/tmp',
+      timeoutMs: 120_000,
+    });
+  const migrate = (setup: string): string => `d=$(mktemp -d)
 python3 -c '
 import os, socket, time
 ${setup}
@@ -160,23 +160,23 @@ print(os.readlink("/run/krg/node"))' </dev/null &
 until [ -e $d/ready ]; do sleep 0.1; done
 migrate $! n2 >&2 || kill $!; touch $d/end; wait $!`;
 
-    const longPaths = `os.chdir("'$d'")
+  const longPaths = `os.chdir("'$d'")
 for _ in range(4): os.mkdir("d" * 250); os.chdir("d" * 250)
 file = os.open("file", os.O_RDONLY | os.O_CREAT); copies = [os.dup(file) for _ in range(800)]`;
-    expect(await asUser(migrate(longPaths))).toBe('n2');
+  expect(await asUser(migrate(longPaths))).toBe('n2');
 
-    const hog = lab.spawn('n1', [
-      'python3',
-      '-c',
-      `import resource, socket, time
+  const hog = lab.spawn('n1', [
+    'python3',
+    '-c',
+    `import resource, socket, time
 resource.setrlimit(resource.RLIMIT_NOFILE, (10000, 10000))
 sockets = [socket.socket(socket.AF_INET, socket.SOCK_RAW, 253) for _ in range(9900)]
 open('/run/hog', 'w'); time.sleep(600)`,
-    ]);
-    try {
-      await lab.output('n1', ['sh', '-c', 'until [ -e /run/hog ]; do sleep 0.1; done']);
-      expect(await asUser(migrate('pair = socket.socketpair()'))).toBe('n2');
-    } finally {
-      hog.kill('SIGKILL');
-    }
-  }));
+  ]);
+  try {
+    await lab.output('n1', ['sh', '-c', 'until [ -e /run/hog ]; do sleep 0.1; done']);
+    expect(await asUser(migrate('pair = socket.socketpair()'))).toBe('n2');
+  } finally {
+    hog.kill('SIGKILL');
+  }
+});

@@ -191,20 +191,20 @@ test('delivers each signal once during repeated migrations', async () => {
   await expectCount(counter, toGroup + toChild);
 });
 
-  test("delivers a guest's signal for another guest that is leaving the same node", async () => {
-    const { lab } = crashLab;
-    const start = (script: string): TestProcess =>
-      lab.spawn('n1', [...AS_USER, 'krgrun', '--node', 'n2', 'perl', '-e', `$| = 1; ${script}`], {
-        cwd: '/',
-      });
-    const receiver = start('$SIG{USR1} = sub { exit 7 }; print "$$\\n"; sleep 1 while 1');
-    const pid = Number((await receiver.waitForOutput(/^(\d+)\n/, 60_000))[1]);
-    const sender = start(`print "ready\\n"; <STDIN>; print kill("USR1", ${pid})`);
-    await sender.waitForOutput(/ready/, 60_000);
-    const migration = await pauseMigration(pid);
-    sender.stdin.end();
-    expect((await sender.result()).stdout).toBe('ready\n1');
-    crashLab.disarm('n1', 'home-restored');
-    await migration.done.catch(() => undefined); // the program exits as soon as it runs
-    expect((await receiver.result()).code).toBe(7);
-  });
+test("delivers a guest's signal for another guest that is leaving the same node", async () => {
+  const { lab } = crashLab;
+  const start = (script: string): TestProcess =>
+    lab.spawn('n1', [...AS_USER, 'krgrun', '--node', 'n2', 'perl', '-e', `$| = 1; ${script}`], {
+      cwd: '/',
+    });
+  const receiver = start('$SIG{USR1} = sub { exit 7 }; print "$$\\n"; sleep 1 while 1');
+  const pid = Number((await receiver.waitForOutput(/^(\d+)\n/, 60_000))[1]);
+  const sender = start(`print "ready\\n"; <STDIN>; print kill("USR1", ${pid})`);
+  await sender.waitForOutput(/ready/, 60_000);
+  const migration = await pauseMigration(pid);
+  sender.stdin.end();
+  expect((await sender.result()).stdout).toBe('ready\n1');
+  crashLab.disarm('n1', 'home-restored');
+  await migration.done.catch(() => undefined); // the program exits as soon as it runs
+  expect((await receiver.result()).code).toBe(7);
+});

@@ -58,9 +58,9 @@ async function drive(driver: string): Promise<string[]> {
   return stdout.trim().split('\n');
 }
 
-  describe("a guest's kill", () => {
-    test("tells a living, a dead and another user's process at home apart, wherever the caller runs", async () => {
-      const lines = await drive(`
+describe("a guest's kill", () => {
+  test("tells a living, a dead and another user's process at home apart, wherever the caller runs", async () => {
+    const lines = await drive(`
 living, dead = start(), start(); end(dead)
 of_root = int(subprocess.check_output(["pgrep", "-o", "-f", "^krgd --config"]))
 def report(child): print(*[kill(child, pid) for pid in (living.pid, dead.pid, of_root, 2**31 - 1)])
@@ -69,11 +69,11 @@ for prefix in ([], ["krgrun", "--node", "n2"], ["krgrun", "--no-io-uring", "--no
     for node in ("n3", "home", "n2"): move(child, node); report(child)
     end(child)
 end(living)`);
-      expect(lines).toEqual(Array(12).fill('ok ESRCH EPERM ESRCH'));
-    }, 120_000);
+    expect(lines).toEqual(Array(12).fill('ok ESRCH EPERM ESRCH'));
+  }, 120_000);
 
-    test("signals a sibling on any node with the caller's identity, and none of another user's processes", async () => {
-      const lines = await drive(`
+  test("signals a sibling on any node with the caller's identity, and none of another user's processes", async () => {
+    const lines = await drive(`
 sender, receiver = start("krgrun", "--node", "n2"), start()
 ask(receiver, "signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])")
 for node in (None, "n3", "n2"):
@@ -83,11 +83,11 @@ for node in (None, "n3", "n2"):
 print(kill(sender, int(subprocess.check_output(["pgrep", "-o", "-f", "^krgd --config"])), "signal.SIGCONT"))
 target = start(); print(kill(sender, target.pid, "signal.SIGKILL")); target.stdin.close(); print(target.wait())
 end(sender, receiver)`);
-      expect(lines).toEqual(['ok True', 'ok True', 'ok True', 'EPERM', 'ok', '-9']);
-    }, 120_000);
+    expect(lines).toEqual(['ok True', 'ok True', 'ok True', 'EPERM', 'ok', '-9']);
+  }, 120_000);
 
-    test("serves a daemon that has outlived its tree's shim", async () => {
-      const lines = await drive(`
+  test("serves a daemon that has outlived its tree's shim", async () => {
+    const lines = await drive(`
 living = start()
 with tempfile.TemporaryDirectory() as directory:
     script = f"cd {directory}; until [ -e go ]; do sleep 0.05; done; cd /; kill {living.pid}"
@@ -96,60 +96,60 @@ with tempfile.TemporaryDirectory() as directory:
     move(child, "n3"); end(child)
     open(directory + "/go", "w").close()
     print(living.wait(60))`);
-      expect(lines).toEqual(['-15']);
-    }, 120_000);
+    expect(lines).toEqual(['-15']);
+  }, 120_000);
 
-    test('migrates a program that calls kill all the time, and never reports a wrong result', async () => {
-      const lines = await drive(`
+  test('migrates a program that calls kill all the time, and never reports a wrong result', async () => {
+    const lines = await drive(`
 living, child = start(), start()
 ask(child, "signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])")
 child.stdin.write(f"{{os.kill({living.pid}, 0) for _ in iter(lambda: bool(signal.sigpending()), True)}}\\n")
 for node in ("n2", "n3", "home", "n2"): move(child, node)
 child.send_signal(signal.SIGUSR1); print(read(child))
 end(child, living)`);
-      expect(lines).toEqual(['{None}']);
-    }, 120_000);
+    expect(lines).toEqual(['{None}']);
+  }, 120_000);
 
-    test.each(['n1', 'n2'])(
-      'waits for the answer while the agent of %s restarts',
-      async (node) => {
-        const driver = `
+  test.each(['n1', 'n2'])(
+    'waits for the answer while the agent of %s restarts',
+    async (node) => {
+      const driver = `
 living, child = start(), start("krgrun", "--node", "n2")
 print("ready"); input(); print(kill(child, living.pid)); end(child, living)`;
-        const run = lab.spawn('n1', commandOf(driver), { cwd: '/' });
-        await run.waitForOutput(/ready/);
-        await lab.output(node, ['sh', '-c', 'kill -9 $(pgrep -o -f "^krgd --config")']);
-        run.stdin.write('\n');
-        expect((await run.result()).stdout).toBe('ready\nok\n');
-        await waitUntilConnected(lab, ['n1', 'n2', 'n3']); // for the next test
-      },
-      120_000,
-    );
+      const run = lab.spawn('n1', commandOf(driver), { cwd: '/' });
+      await run.waitForOutput(/ready/);
+      await lab.output(node, ['sh', '-c', 'kill -9 $(pgrep -o -f "^krgd --config")']);
+      run.stdin.write('\n');
+      expect((await run.result()).stdout).toBe('ready\nok\n');
+      await waitUntilConnected(lab, ['n1', 'n2', 'n3']); // for the next test
+    },
+    120_000,
+  );
 
-    test.each([
-      ['seccomp', 'seccomp-filter'],
-      ['landlock', 'process-confined'],
-    ] as const)(
-      'sends no signal for a guest that has confined itself with %s, and does not migrate the guest',
-      async (kind, code) => {
-        const lines = await drive(`
+  test.each([
+    ['seccomp', 'seccomp-filter'],
+    ['landlock', 'process-confined'],
+  ] as const)(
+    'sends no signal for a guest that has confined itself with %s, and does not migrate the guest',
+    async (kind, code) => {
+      const lines = await drive(`
 living, child = start(), start("krgrun", "--node", "n2")
 print(try_krgkill(child, living.pid)); confine(child, "${kind}"); print(try_krgkill(child, living.pid))
 print(kill(child, living.pid), kill(child, living.pid, "signal.SIGKILL"), ask(living, "'alive'"))
 print(refusal(child)); end(child, living)`);
-        expect(lines.slice(0, 3)).toEqual(['0', '1', 'ok EPERM alive']);
-        expect(lines.slice(3).join('\n')).toMatch(refusalText(code));
-      },
-      120_000,
-    );
+      expect(lines.slice(0, 3)).toEqual(['0', '1', 'ok EPERM alive']);
+      expect(lines.slice(3).join('\n')).toMatch(refusalText(code));
+    },
+    120_000,
+  );
 
-    test("accepts krgrun's filter in a guest", async () => {
-      const lines = await drive(`
+  test("accepts krgrun's filter in a guest", async () => {
+    const lines = await drive(`
 living, child = start(), start("krgrun", "--node", "n2")
 command = ["krgrun", "--no-io-uring", "--home", sys.executable, "-uSc", EVALUATOR]
 print(ask(child, f"os.execvp('krgrun', {command!r})"))
 print(kill(child, living.pid, "signal.SIGCONT")); move(child, "n3"); print(kill(child, living.pid, "signal.SIGCONT"))
 end(child, living)`);
-      expect(lines).toEqual(['ready', 'ok', 'ok']);
-    }, 120_000);
-  });
+    expect(lines).toEqual(['ready', 'ok', 'ok']);
+  }, 120_000);
+});

@@ -62,7 +62,6 @@ test('overrides the state in both stat and status, as for a frozen guest', () =>
   );
 });
 
-
 test('writes cluster PIDs into status and hides the nested PID namespace', () => {
   const text =
     'Name:\tawk\nState:\tS (sleeping)\nTgid:\t900\nPid:\t900\nPPid:\t800\nTracerPid:\t0\nUid:\t1\t2\t3\t4\nGid:\t5\t6\t7\t8\nNStgid:\t900\t65602\nNSpid:\t900\t65602\nNSpgid:\t800\t0\nNSsid:\t800\t0\nThreads:\t1\n';

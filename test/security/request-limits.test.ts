@@ -1,5 +1,4 @@
-// Tests that a local user cannot stall the agent with requests that are costly to decode. One request has a limit
-// on its values, and requests that arrive together are decoded in separate turns of the event loop. Needs no lab.
+// Tests the fixed limits on the values in a local user's request. Needs no lab.
 import { once } from 'node:events';
 import { connect as connectHttp, type ClientHttp2Session } from 'node:http2';
 import { connect, createServer } from 'node:net';
@@ -9,36 +8,24 @@ import { LocalService } from '../../agent/api/services/local-service';
 import type { ServiceBinding } from '../../agent/cluster/rpc/handlers';
 import { uncheckedCaller } from '../../agent/platform/native/peer-credentials';
 import { encodeControl } from '../../agent/platform/wire/control';
-import { FRAME } from '../../agent/platform/wire/frames';
 import { decodeClaims } from '../../agent/scheduling/remote-exec/program';
-import { receiveProgram } from '../../agent/scheduling/remote-exec/receive-program';
 import { packageDefinition } from '../../proto';
 import { launchClaims, programState } from '../helpers/launch-claims';
 import { callUnary } from '../helpers/peer-server';
 import { scratchDirectory } from '../helpers/scratch';
 
 const TASKS = packageDefinition['krg.Tasks'] as ServiceDefinition;
-const LOCAL = packageDefinition['krg.Local'] as ServiceDefinition;
 const scratch = scratchDirectory();
 const cleanups: (() => void)[] = [];
-let turn = 0;
 
-beforeEach(() => {
-  let ticker: NodeJS.Immediate;
-  const tick = (): void => void (ticker = setImmediate(() => (turn++, tick())));
-  tick();
-  cleanups.push(() => clearImmediate(ticker));
-});
 afterEach(() => cleanups.splice(0).forEach((cleanup) => cleanup()));
 afterAll(() => scratch.remove());
 
-/** Connects as a user to a service with the given Launch, and with a Control that does nothing. */
-async function connectAsUser(
-  Launch = (stream: ServerDuplexStream<unknown, unknown>): unknown => stream.on('data', () => stream.end()),
-): Promise<ClientHttp2Session> {
-  const Control = (_call: unknown, respond: (error: null, reply: object) => void): void => respond(null, {});
+async function connectAsUser(): Promise<ClientHttp2Session> {
+  const Launch = (stream: ServerDuplexStream<unknown, unknown>): unknown =>
+    stream.on('data', () => stream.end());
   const tasks: ServiceBinding = { service: TASKS, handlers: { Launch } };
-  const service = new LocalService(() => [tasks, { service: LOCAL, handlers: { Control } }]);
+  const service = new LocalService(() => [tasks]);
   const path = join(scratch.path, 'socket');
   const caller = uncheckedCaller({ uid: 1000, gid: 1000, pid: 0 });
   const server = createServer((socket) => service.serve(socket, caller)).listen(path);
@@ -64,24 +51,6 @@ const claimsWithArguments = (count: number): Buffer =>
     'LaunchClaims',
     launchClaims({ program: programState({ args: Array<string>(count).fill('') }) }),
   );
-
-test('decodes the descriptions of concurrent remote execs in separate turns', async () => {
-  const claims = claimsWithArguments(1);
-  const client = {
-    readFrame: () => ({
-      type: FRAME.runProgram,
-      payload: encodeControl('ProgramSize', { bytes: claims.length }),
-    }),
-    readBytes: () => claims,
-  };
-  const turns = new Set<number>();
-  const receive = async (): Promise<unknown> => {
-    await receiveProgram(client as never, process.pid, { uid: 1000, limitsUid: 1000 } as never, () => true);
-    return turns.add(turn);
-  };
-  await Promise.all(Array.from({ length: 20 }, receive));
-  expect(turns.size).toBe(20);
-});
 
 test("limits the strings of a remote exec's description", () => {
   expect(decodeClaims(claimsWithArguments(2 * 65_536))).toBeDefined();
