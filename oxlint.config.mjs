@@ -62,7 +62,10 @@ const fences = [
     'these are clients of the agent. Move the shared definition into proto/.',
   ),
   ...fence('cli', ['scheduler', 'agent', 'lab'], 'commands reach the agent only through RPCs. Add an RPC.'),
-  ...fence('cli', ['task'], 'commands bundle tasks but never run them. Add an RPC.', ['task/bundle']),
+  ...fence('cli', ['task'], 'commands bundle tasks but never run them. Add an RPC.', [
+    'task/bundle',
+    'task/signed-checkpoint',
+  ]),
   ...fence(
     'lab',
     ['scheduler', 'task', 'cli/in-agent', 'cli/standalone'],

@@ -22,6 +22,7 @@ const OFFSET = {
   bundle: 64,
   node: 96,
   v8: 128,
+  source: 192,
   hmac: 224,
 } as const;
 const TEXT_BYTES = { node: 32, v8: 64 } as const;
@@ -85,6 +86,40 @@ export function signCheckpoint(
   return image;
 }
 
+/** The hashes by which a checkpoint names its program, in hex. See `Bundle` in bundle.ts. */
+export interface ProgramHashes {
+  readonly bundleHash: string;
+  /** Present only in a checkpoint on disk, and not in those of krg 0.1.0. */
+  readonly sourceHash?: string;
+}
+
+/** Authenticates only the header of a checkpoint, and returns the hashes in the header. */
+export function verifyHeader(bytes: Buffer, key: Buffer): Result<ProgramHashes> {
+  if (bytes.length < HEADER_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC))
+    return refuse('not-a-task-checkpoint');
+  const format = bytes.readUInt32LE(OFFSET.format);
+  if (format > FORMAT) return refuse('task-checkpoint-format-unsupported', { format, supported: FORMAT });
+  if (!timingSafeEqual(computeHeaderHmac(bytes, key), bytes.subarray(OFFSET.hmac, HEADER_BYTES)))
+    return refuse('task-checkpoint-signature-invalid');
+  const source = bytes.subarray(OFFSET.source, OFFSET.hmac);
+  return ok({
+    bundleHash: bytes.toString('hex', OFFSET.bundle, OFFSET.node),
+    ...(source.some((byte) => byte !== 0) && { sourceHash: source.toString('hex') }),
+  });
+}
+
+/** Replaces the hashes in a header that `verifyHeader` has accepted, signs the header again, and returns `bytes`. */
+export function relabelCheckpoint(
+  bytes: Buffer,
+  key: Buffer,
+  { bundleHash, sourceHash = '' }: ProgramHashes,
+): Buffer {
+  bytes.write(bundleHash, OFFSET.bundle, 32, 'hex');
+  bytes.fill(0, OFFSET.source, OFFSET.hmac).write(sourceHash, OFFSET.source, 32, 'hex');
+  computeHeaderHmac(bytes, key).copy(bytes, OFFSET.hmac);
+  return bytes;
+}
+
 /**
  * Checks that a checkpoint was signed with `key`, is complete, and has a serialization format that this
  * Node.js can read. Does not deserialize the state.
@@ -93,13 +128,8 @@ export function verifyCheckpoint(
   bytes: Buffer,
   { key, reader = localVersions }: { readonly key: Buffer; readonly reader?: EngineVersions },
 ): Result<VerifiedCheckpoint> {
-  if (bytes.length < HEADER_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC))
-    return refuse('not-a-task-checkpoint');
-  const format = bytes.readUInt32LE(OFFSET.format);
-  if (format > FORMAT) return refuse('task-checkpoint-format-unsupported', { format, supported: FORMAT });
-  if (!timingSafeEqual(computeHeaderHmac(bytes, key), bytes.subarray(OFFSET.hmac, HEADER_BYTES))) {
-    return refuse('task-checkpoint-signature-invalid');
-  }
+  const header = verifyHeader(bytes, key);
+  if (!header.ok) return header;
   const length = Number(bytes.readBigUInt64LE(OFFSET.length));
   if (
     length !== bytes.length - HEADER_BYTES ||
@@ -120,7 +150,7 @@ export function verifyCheckpoint(
         payload,
         writer,
         generation: Number(bytes.readBigUInt64LE(OFFSET.generation)),
-        bundleHash: bytes.toString('hex', OFFSET.bundle, OFFSET.bundle + 32),
+        bundleHash: header.value.bundleHash,
       });
 }
 

@@ -7,9 +7,15 @@ import { restoreInstances, extractInstances, type ExtractedInstance } from './in
 import { ValueClassifier, resolveCodecs, type NamedCodec } from './value-kinds';
 import { StateError, validateState, type Fixups } from './validate-state';
 
+/** The first build of krg 0.1.0 stored two of the lists under the names `bare` and `at`. */
+interface StoredFixups extends Partial<Fixups> {
+  readonly bare?: Fixups['nullPrototype'];
+  readonly at?: Fixups['regexpPositions'];
+}
+
 type SerializedState = readonly [
   state: unknown,
-  repairs: Fixups | undefined,
+  repairs: StoredFixups | undefined,
   apart: readonly ExtractedInstance[] | undefined,
 ];
 
@@ -60,9 +66,10 @@ export class StateFormat {
       deserializer.readHeader();
       return deserializer.readValue() as SerializedState;
     }, 'read');
-    for (const object of repairs?.nullPrototype ?? []) Object.setPrototypeOf(object, null);
-    for (const object of repairs?.buffer ?? []) Object.setPrototypeOf(object, Buffer.prototype as object);
-    for (const [expression, lastIndex] of repairs?.regexpPositions ?? []) expression.lastIndex = lastIndex;
+    const { bare = [], at = [], nullPrototype = bare, regexpPositions = at, buffer = [] } = repairs ?? {};
+    for (const object of nullPrototype) Object.setPrototypeOf(object, null);
+    for (const object of buffer) Object.setPrototypeOf(object, Buffer.prototype as object);
+    for (const [expression, lastIndex] of regexpPositions) expression.lastIndex = lastIndex;
     return extracted === undefined ? state : restoreInstances(state, extracted, this.codecs);
   }
 }

@@ -133,6 +133,13 @@ export const TASKS_REFUSALS = {
     summary: "The task's code has changed since the checkpoint.",
     remedy: 'Use the original code, or remove the checkpoint.',
   },
+  'task-checkpoint-unverifiable': {
+    kind: 'failed',
+    message: ({ file }: { file: string }) =>
+      `the checkpoint is from krg 0.1.0, which recorded only a hash of the bundled code, and ${file} does not give that hash: the source has changed, or that krg used another version of esbuild`,
+    summary: "A checkpoint of krg 0.1.0 does not match the task's code.",
+    remedy: 'Use the original code, finish the task with the krg that started it, or remove the checkpoint.',
+  },
   'task-directory-unsafe': {
     kind: 'not-permitted',
     message: ({ directory }: { directory: string }) =>

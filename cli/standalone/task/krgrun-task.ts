@@ -6,12 +6,14 @@ import { existsSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { TaskChunk__Output } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
+import type { Bundle } from '../../../task/bundle';
 import { answerHelp, newCommand, parseArguments } from '../../in-agent/command-line';
 import { socketPath } from '../connection';
 import { addCheckpointOptions, addPlacementOptions, krgrunCommand } from './krgrun-command';
 import { TaskCheckpoints } from './task-checkpoints';
 import { persistCheckpoints, launchTask } from './task-client';
 import { proxyTask } from './task-proxy';
+import { prepareResume } from './task-resume';
 import { TaskTitle } from './task-title';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { parseDuration } from '../../format/time';
@@ -50,14 +52,10 @@ export async function krgrunTask(argv: readonly string[], terminal: Terminal): P
   if (done !== undefined) return done;
   const options = parseTaskOptions(command.opts(), argv.slice(at + 1));
   if (!options.ok) return reportRefusal(options.error, terminal);
-  const bundle = await bundleOf(options.value.file);
-  if (!bundle.ok) return reportRefusal(bundle.error, terminal);
-  const { file, args, node, placement, checkpointMs, directory } = options.value;
-  const checkpoints =
-    directory === undefined
-      ? ok(undefined)
-      : TaskCheckpoints.open(directory, basename(file), options.value.isRestart);
-  if (!checkpoints.ok) return reportRefusal(checkpoints.error, terminal);
+  const prepared = await prepareLaunch(options.value);
+  if (!prepared.ok) return reportRefusal(prepared.error, terminal);
+  const { bundle, checkpoints, state } = prepared.value;
+  const { file, args, node, placement, checkpointMs } = options.value;
   const title = new TaskTitle(file, args);
   const environment = Object.fromEntries(
     Object.entries(process.env).map(([name, value = '']) => [name, value]),
@@ -66,21 +64,17 @@ export async function krgrunTask(argv: readonly string[], terminal: Terminal): P
     pid: process.pid, // a root agent asks the kernel instead
     file: basename(file),
     args: [...args],
-    hash: bundle.value.hash,
+    hash: bundle.hash,
     node,
     placement,
     checkpointMs,
     environment,
     directory: process.cwd(),
     directoryOwner: existsSync('.') ? statSync('.').uid : 0,
-    key: checkpoints.value?.key ?? '',
+    key: checkpoints?.key ?? '',
   };
-  const stream = launchTask(socketPath(), {
-    start,
-    code: bundle.value.code,
-    state: checkpoints.value?.read(),
-  });
-  if (checkpoints.value !== undefined) persistCheckpoints(stream, checkpoints.value, terminal);
+  const stream = launchTask(socketPath(), { start, code: bundle.code, state });
+  if (checkpoints !== undefined) persistCheckpoints(stream, checkpoints, bundle.sourceHash, terminal);
   stream.on('data', ({ kind, value }: TaskChunk__Output) => kind === 'progress' && title.show(value));
   return proxyTask(stream, basename(file), terminal);
 }
@@ -128,12 +122,31 @@ function placementOf(best = false, home = false): TaskOptions['placement'] {
   return home ? 'home' : 'auto';
 }
 
-// Bundles the task. The bundler is loaded lazily, so that a usage error does not pay for loading it.
-async function bundleOf(file: string): Promise<Result<{ readonly code: Buffer; readonly hash: string }>> {
+interface PreparedLaunch {
+  readonly bundle: Bundle;
+  readonly checkpoints?: TaskCheckpoints;
+  /** The checkpoint to resume from. */
+  readonly state?: Buffer;
+}
+
+// Bundles the task and reads its checkpoint. The bundler is loaded lazily, so that a usage error does not pay for
+// loading it.
+async function prepareLaunch({ file, directory, isRestart }: TaskOptions): Promise<Result<PreparedLaunch>> {
   // oxlint-disable-next-line typescript/no-require-imports
   const bundling = require('../../../task/bundle') as typeof import('../../../task/bundle');
   try {
-    return ok(await bundling.bundleTask(file));
+    const bundle = await bundling.bundleTask(file);
+    if (directory === undefined) return ok({ bundle });
+    const opened = TaskCheckpoints.open(directory, basename(file), isRestart);
+    if (!opened.ok) return opened;
+    const checkpoints = opened.value;
+    const stored = checkpoints.read();
+    if (stored === undefined) return ok({ bundle, checkpoints });
+    const state = await prepareResume(stored, checkpoints.key, {
+      ...bundle,
+      releasedHashes: () => bundling.releasedBundleHashes(file),
+    });
+    return state.ok ? ok({ bundle, checkpoints, state: state.value }) : state;
   } catch (error) {
     if (error instanceof bundling.BundleError) return refuse('task-bundle-failed', { error: error.message });
     throw error;

@@ -8,6 +8,8 @@ import {
   type TaskPackage,
   type TaskStart,
 } from '../../../proto';
+import { formatRefusal } from '../../../proto/errors';
+import { HEADER_BYTES, relabelCheckpoint, verifyHeader } from '../../../task/signed-checkpoint';
 import type { TaskCheckpoints } from './task-checkpoints';
 import type { Terminal } from '../../in-agent/command';
 
@@ -47,13 +49,14 @@ export function launchTask(socketPath: string, { start, code, state }: TaskLaunc
 export function persistCheckpoints(
   stream: TaskStream,
   checkpoints: TaskCheckpoints,
+  sourceHash: string,
   terminal: Terminal,
 ): void {
   let parts: Buffer[] = [];
   let hasFailed = false;
   const save = (): void => {
     try {
-      checkpoints.save(parts);
+      checkpoints.save(withSourceHash(parts, checkpoints.key, sourceHash));
       hasFailed = false;
     } catch (error) {
       if (!hasFailed)
@@ -71,6 +74,20 @@ export function persistCheckpoints(
     if (kind === 'done') checkpoints.remove();
     parts = [];
   });
+}
+
+// Adds the task's lasting identity to the header (see task-resume.ts), without copying the state.
+function withSourceHash(parts: readonly Buffer[], key: Buffer, sourceHash: string): Buffer[] {
+  const header = Buffer.concat(parts, HEADER_BYTES);
+  const hashes = verifyHeader(header, key);
+  if (!hashes.ok) throw new Error(formatRefusal(hashes.error));
+  let offset = 0;
+  const state = parts.map((part) => {
+    const headerBytes = Math.max(0, HEADER_BYTES - offset);
+    offset += part.length;
+    return part.subarray(headerBytes);
+  });
+  return [relabelCheckpoint(header, key, { ...hashes.value, sourceHash }), ...state];
 }
 
 function send(stream: TaskStream, chunk: TaskChunk, data: Buffer): void {
