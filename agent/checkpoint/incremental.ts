@@ -15,7 +15,13 @@ import {
   roundDirectory,
   roundsIn,
 } from '../platform/criu/pre-dump-rounds';
-import { findCheckpointAt, type Manifest, type StoredCheckpoint, type CheckpointPaths } from './store';
+import {
+  findCheckpointAt,
+  MANIFEST_FORMAT,
+  type Manifest,
+  type StoredCheckpoint,
+  type CheckpointPaths,
+} from './store';
 
 const HASH_FILE_PATTERN = /^hashes-(\d+)$/; // page hashes that krg-precopy writes for each process
 
@@ -71,6 +77,7 @@ export async function linkBaseCheckpoint(
 // earlier holder of the PID, and whoever restores the new checkpoint can read all of the base's memory.
 function hasOrigin(base: Manifest, { node, owner }: CheckpointOrigin): boolean {
   return (
+    base.format === MANIFEST_FORMAT &&
     base.node === node &&
     base.taintedBy === undefined &&
     owner !== undefined &&

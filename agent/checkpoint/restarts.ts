@@ -37,7 +37,9 @@ import {
   findUserCheckpoints,
   isVisibleTo,
   toCheckpointMessage,
+  unlessIncompatible,
   whyReplaced,
+  type ListedCheckpoint,
   type StoredCheckpoint,
   type Manifest,
 } from './store';
@@ -63,6 +65,7 @@ import { NO_CONFIG_ARGUMENT, ownerSettings } from '../platform/criu/unprivileged
 import { KeyedMutex } from '../platform/daemon/keyed-mutex';
 import { allowsFailover } from '../platform/daemon/record-store';
 import { restartOffsets } from '../platform/linux/proc/clocks';
+import { readHardLimits } from '../platform/linux/proc/hard-limits';
 import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
 import { readLoginUid, readStat } from '../platform/linux/proc/proc';
 import { anyUserRef, hasPid } from '../platform/linux/proc/process-ref';
@@ -162,12 +165,16 @@ export class Restarts {
    * a caller other than root, the arguments make krg-restart ask the agent to perform the restore (see
    * `serve`).
    */
-  async plan(request: RestartRequest__Output, { uid }: Pick<Caller, 'uid'>): Promise<RestartReply> {
+  async plan(request: RestartRequest__Output, caller: Pick<Caller, 'uid' | 'pid'>): Promise<RestartReply> {
+    const { uid } = caller;
     const found = await this.find(request, uid);
     if (!found.ok) return { refusal: toRefusalMessage(found.error) };
     const { pid, version } = found.value.manifest;
     if (uid !== 0) return { arguments: ['ask', String(pid), String(version)] };
-    const prepared = await this.prepare(found.value);
+    const prepared = await this.prepare({
+      ...found.value,
+      manifest: withCallerLimits(found.value.manifest, caller),
+    });
     if (!prepared.ok) return { refusal: toRefusalMessage(prepared.error) };
     const { images, plan } = prepared.value;
     return { arguments: await removeCopyOnError(images, () => restartArguments(plan)) };
@@ -192,7 +199,10 @@ export class Restarts {
       if (!found.ok) return found.error;
       const denial = checkCallerMayRestart(found.value.manifest, outerPid);
       if (denial !== undefined) return denial;
-      const manifest = withCallerLogin(found.value.manifest, readLoginUid(outerPid) ?? uid);
+      const manifest = withCallerLogin(
+        withCallerLimits(found.value.manifest, { uid, pid: outerPid }),
+        readLoginUid(outerPid) ?? uid,
+      );
       if (!manifest.ok) return manifest.error;
       const callerCgroup = this.agent.cgroups.plainPathOf(outerPid);
       const recordParent = this.agent.cgroups.recordParentOf(outerPid);
@@ -236,7 +246,9 @@ export class Restarts {
     const base = directory === '' ? defaultCheckpointDirectory(this.agent) : directory;
     if (uid !== 0) {
       const userCheckpoints = await findUserCheckpoints(base, String(pid), version, uid);
-      return userCheckpoints.ok ? ok(userCheckpoints.value.at(-1) as StoredCheckpoint) : userCheckpoints;
+      return userCheckpoints.ok
+        ? unlessIncompatible(userCheckpoints.value.at(-1) as ListedCheckpoint)
+        : userCheckpoints;
     }
     return pid === 0 ? findCheckpointAt(directory, version) : findCheckpoint(base, String(pid), version);
   }
@@ -255,7 +267,7 @@ export class Restarts {
   ): Promise<Result<PreparedRestart>> {
     const { pid, comm, taintedBy } = manifest;
     if (taintedBy !== undefined) return refuse('restart-tainted', { pid, comm, node: taintedBy });
-    const obstacle = (await this.checkNodeCanRestart(manifest)) ?? (await this.checkPidConflicts(manifest));
+    const obstacle = await this.findObstacle({ manifest, directory });
     if (obstacle !== undefined) return { ok: false, error: obstacle };
     const damaged = await findDamaged(directory);
     if (damaged !== undefined)
@@ -274,6 +286,13 @@ export class Restarts {
       this.buildPlan(manifest, images, prepareInheritedFiles(images, rootOpened.value), recordParent),
     );
     return ok({ images, plan: { ...plan, mark } });
+  }
+
+  private async findObstacle({ manifest, directory }: StoredCheckpoint): Promise<Refusal | undefined> {
+    // See `withCallerLimits`. An automatic restart has no caller whose credentials could bound the manifest's.
+    if (manifest.format === 2 && manifest.hardLimits.length === 0)
+      return refusal('checkpoint-old-needs-caller', { directory });
+    return (await this.checkNodeCanRestart(manifest)) ?? this.checkPidConflicts(manifest);
   }
 
   private async checkNodeCanRestart({
@@ -389,6 +408,17 @@ export class Restarts {
       ],
     };
   }
+}
+
+// A manifest of format 2 records no hard limits, so the program may not exceed those of the caller.
+function withCallerLimits(manifest: Manifest, { uid, pid }: Pick<Caller, 'uid' | 'pid'>): Manifest {
+  if (manifest.format !== 2) return manifest;
+  const stat = readStat(pid);
+  const callers = stat === undefined ? [] : [{ outerPid: pid, stat }];
+  return {
+    ...manifest,
+    hardLimits: readHardLimits(callers, uid === 0 ? { kind: 'root' } : ownerOf(manifest)),
+  };
 }
 
 // Has krg-restart raise pid_max during the restore if needed. This node's pid_max is the end of its own PID

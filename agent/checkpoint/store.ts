@@ -3,23 +3,18 @@
 import type { Stats } from 'node:fs';
 import { lstat, open, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import {
-  ok,
-  refusal,
-  refuse,
-  type Checkpoint,
-  ownerOf,
-  type OwnerFields,
-  type Refusal,
-  type Result,
-  type ThreadScheduling__Output,
-} from '../../proto';
-import type { RootOpenedFile } from '../platform/criu/image-root-opened';
-import type { ClocksUs } from '../platform/linux/proc/clocks';
-import type { ChannelPlan } from '../platform/native/channel';
+import { ok, refusal, refuse, type Checkpoint, ownerOf, type Refusal, type Result } from '../../proto';
+import { refused } from '../../proto/errors';
 import { writeChecksums } from '../platform/criu/checksums';
 import { compressMemory, removeOldCopies } from '../platform/criu/compressed-memory';
 import { makeRootOwnedDirectory, resolveRootOwnedDirectory } from './root-owned-directory';
+import {
+  migrateFormat2,
+  summarizeManifest,
+  type Format2Manifest,
+  type Manifest,
+  type ManifestSummary,
+} from './manifest';
 import { removeTree } from '../platform/daemon/private-directory';
 
 /** The name of a checkpoint's `Manifest`. */
@@ -32,55 +27,26 @@ const MAX_COMMAND_LENGTH = 4096; // every listing holds the commands of all chec
 const UNFINISHED_PATTERN = /^\.v\d+(\.images|\.copies|\.backups)?$/;
 /** The subdirectory of a job's checkpoint with copies of its read-write files (read-write-files.ts). */
 export const READ_WRITE_DIRECTORY = 'rewritten';
-/** The version of the manifest's format. Checkpoints with another version are refused. */
+/** The version of the manifest's format. manifest.ts reads the other versions. */
 export const MANIFEST_FORMAT = 4;
 
-/** The description of a checkpoint, stored as checkpoint.json next to CRIU's images. */
-export interface Manifest extends OwnerFields {
-  readonly format: number;
-  readonly pid: number;
-  readonly version: number;
-  readonly comm: string;
-  readonly command: string;
-  readonly timeMs: number;
-  readonly node: string;
-  readonly uid: number;
-  /** The name of `uid` on the node that stored the checkpoint. */
-  readonly userName: string;
-  /** The names of the user's groups on that node, by GID. Absent in older checkpoints. */
-  readonly groupNames?: Readonly<Record<number, string>>;
-  /** The hard resource limits, and the scheduling attributes that root restores, as in `TreeDescription`. */
-  readonly hardLimits: readonly number[];
-  readonly scheduling: readonly ThreadScheduling__Output[];
-  /** True if one of the processes was the session leader of its terminal. */
-  readonly ledTerminal: boolean;
-  /** The clock values that the processes saw at the checkpoint. */
-  readonly clocks: ClocksUs;
-  readonly criuVersion: string;
-  /** The PIDs of all processes, starting with the root of the tree. */
-  readonly members: readonly number[];
-  /** The name of the capability cgroup in which all processes restart (`nameForRestart`), or empty. */
-  readonly capabilities: string;
-  /** The open files that the user has no permission to open, so that root must open them. */
-  readonly rootOpened?: readonly RootOpenedFile[];
-  /**
-   * The token of the transfer, if the checkpoint was received from a remote node. The next checkpoint request
-   * names this token, so that the remote node can tell whether this checkpoint can be an incremental base.
-   */
-  readonly transferToken?: string;
-  /** The name of the untrusted node on which the tree had run, if any. Such a checkpoint is tainted too. */
-  readonly taintedBy?: string;
-  /** The TCP connections, which the program finds reset after a restart. */
-  readonly lost?: readonly { readonly pid: number; readonly fd: number }[];
-  /** The pipes, sockets, terminals and files that connected the tree to the outside. */
-  readonly channels: readonly Pick<ChannelPlan, 'id' | 'kind' | 'direction' | 'fd' | 'restoreKey'>[];
-}
+export type { Manifest };
 
 /** A complete checkpoint on disk. */
 export interface StoredCheckpoint {
   readonly manifest: Manifest;
   readonly directory: string;
 }
+
+/** A checkpoint that this version of krg can list and remove, but not restart. */
+export interface IncompatibleCheckpoint {
+  readonly manifest: ManifestSummary;
+  readonly directory: string;
+  /** The reason why a restart is refused. */
+  readonly refusal: Refusal;
+}
+
+export type ListedCheckpoint = StoredCheckpoint | IncompatibleCheckpoint;
 
 /**
  * The successive names of a checkpoint's directory. CRIU writes to `images`, which is deleted when the
@@ -197,10 +163,10 @@ async function listVersions(parent: string): Promise<number[]> {
 }
 
 /**
- * Visits all valid checkpoints below a directory, sorted by PID and version. Users choose the number and the
+ * Visits the checkpoints of all formats below a directory, sorted by PID and version. Users choose the number and the
  * size of the manifests, so a caller must keep only the fields that it needs.
  */
-export async function* eachCheckpoint(base: string): AsyncGenerator<StoredCheckpoint> {
+export async function* eachCheckpoint(base: string): AsyncGenerator<ListedCheckpoint> {
   const pids = (await listDirectory(base))
     .filter((name) => /^\d+$/.test(name))
     .map(Number)
@@ -208,29 +174,25 @@ export async function* eachCheckpoint(base: string): AsyncGenerator<StoredCheckp
   for (const pid of pids) yield* eachCheckpointOfPid(join(base, String(pid)));
 }
 
-async function* eachCheckpointOfPid(parent: string): AsyncGenerator<StoredCheckpoint> {
+async function* eachCheckpointOfPid(parent: string): AsyncGenerator<ListedCheckpoint> {
   for (const version of (await listVersions(parent)).sort((left, right) => left - right)) {
-    const found = await readCheckpoint(join(parent, `v${version}`));
+    const found = await readAnyFormat(join(parent, `v${version}`));
     if (found.ok) yield found.value;
   }
 }
 
-async function collect(found: AsyncIterable<StoredCheckpoint>): Promise<StoredCheckpoint[]> {
-  const checkpoints: StoredCheckpoint[] = [];
-  for await (const checkpoint of found) checkpoints.push(checkpoint);
-  return checkpoints;
-}
-
-/** Lists all valid checkpoints below the directory of one job, which keeps only a few. */
-export function listAllCheckpoints(base: string): Promise<StoredCheckpoint[]> {
-  return collect(eachCheckpoint(base));
+/** Lists the compatible checkpoints below the directory of one job, which keeps only a few. */
+export async function listAllCheckpoints(base: string): Promise<StoredCheckpoint[]> {
+  return (await Array.fromAsync(eachCheckpoint(base))).filter(
+    (found): found is StoredCheckpoint => !('refusal' in found),
+  );
 }
 
 /**
  * Returns a filter for the checkpoints that a user may see and restart. Root sees all checkpoints; other
  * users see those that ran with their UID.
  */
-export function isVisibleTo(uid: number): (found: StoredCheckpoint) => boolean {
+export function isVisibleTo(uid: number): (found: ListedCheckpoint) => boolean {
   return ({ manifest: { user } }) => uid === 0 || user?.uid === uid;
 }
 
@@ -243,8 +205,10 @@ export async function findUserCheckpoints(
   pid: string,
   version: number,
   uid: number,
-): Promise<Result<readonly StoredCheckpoint[]>> {
-  const userCheckpoints = (await collect(eachCheckpointOfPid(join(base, pid)))).filter(isVisibleTo(uid));
+): Promise<Result<readonly ListedCheckpoint[]>> {
+  const userCheckpoints = (await Array.fromAsync(eachCheckpointOfPid(join(base, pid)))).filter(
+    isVisibleTo(uid),
+  );
   const found = userCheckpoints.filter(({ manifest }) => version === 0 || manifest.version === version);
   const name = version === 0 ? pid : `${pid} (version ${version})`;
   return found.length === 0 ? refuse('no-own-checkpoint', { name }) : ok(found);
@@ -289,8 +253,8 @@ export async function findCheckpoint(
   const parent = join(base, pid);
   const versions = await listVersions(parent);
   const manifests =
-    version === 0 ? (await collect(eachCheckpointOfPid(parent))).map(({ manifest }) => manifest) : [];
-  const uidOf = ({ user }: Manifest): number => user?.uid ?? 0;
+    version === 0 ? (await Array.fromAsync(eachCheckpointOfPid(parent))).map(({ manifest }) => manifest) : [];
+  const uidOf = ({ user }: ManifestSummary): number => user?.uid ?? 0;
   if (new Set(manifests.map(uidOf)).size > 1) {
     const newest = new Map(manifests.map((manifest) => [uidOf(manifest), manifest.version]));
     const owners = [...newest].map(([uid, last]) => `version ${last}: UID ${uid}`);
@@ -308,18 +272,50 @@ export async function findCheckpoint(
       });
 }
 
+/** Returns a listed checkpoint, or the reason why it cannot be restarted. */
+export function unlessIncompatible(found: ListedCheckpoint): Result<StoredCheckpoint> {
+  return 'refusal' in found ? refused(found.refusal) : ok(found);
+}
+
+async function readCheckpoint(directory: string): Promise<Result<StoredCheckpoint>> {
+  const found = await readAnyFormat(directory);
+  return found.ok ? unlessIncompatible(found.value) : found;
+}
+
 /**
  * Reads the checkpoint in `directory`. Refuses a checkpoint that anyone but root could have created or
- * changed, because a checkpoint determines which code runs as which user.
+ * changed, because a checkpoint determines which code runs as which user. A directory without a manifest is no
+ * checkpoint, so a removal never deletes such a directory.
  */
-async function readCheckpoint(directory: string): Promise<Result<StoredCheckpoint>> {
+async function readAnyFormat(directory: string): Promise<Result<ListedCheckpoint>> {
   try {
     const resolved = await resolveRootOwnedDirectory(directory);
     if (!resolved.ok) return resolved;
-    const manifest = JSON.parse(await readFile(join(resolved.value, MANIFEST_FILE), 'utf8')) as Manifest;
-    if (manifest.format !== MANIFEST_FORMAT) return refuse('checkpoint-format-unsupported', { directory });
+    const text = await readFile(join(resolved.value, MANIFEST_FILE), 'utf8');
+    const stored = await Promise.try((): unknown => JSON.parse(text)).catch(() => undefined);
+    const manifest = parseManifest(stored, directory);
+    if (manifest.ok) return ok({ manifest: manifest.value, directory: resolved.value });
+    const [pid, version] = [Number(basename(dirname(directory))), Number(basename(directory).slice(1))];
+    return ok({
+      manifest: summarizeManifest(stored, pid, version),
+      directory: resolved.value,
+      refusal: manifest.error,
+    });
+  } catch {
+    return refuse('checkpoint-manifest-unreadable', { directory, file: MANIFEST_FILE });
+  }
+}
+
+function parseManifest(stored: unknown, directory: string): Result<Manifest> {
+  try {
+    const { format, entrusted: [rootOpened] = [] } = stored as Format2Manifest;
+    if (format !== 2 && format !== MANIFEST_FORMAT)
+      return refuse('checkpoint-format-unsupported', { directory });
+    if (rootOpened !== undefined)
+      return refuse('checkpoint-old-root-opened', { directory, path: rootOpened.path });
+    const manifest = format === 2 ? migrateFormat2(stored as Format2Manifest) : (stored as Manifest);
     ownerOf(manifest); // throws unless the manifest states its owner
-    return ok({ manifest, directory: resolved.value });
+    return ok(manifest);
   } catch {
     return refuse('checkpoint-manifest-unreadable', { directory, file: MANIFEST_FILE });
   }
@@ -339,10 +335,9 @@ export async function whyReplaced({ manifest, directory }: StoredCheckpoint): Pr
 }
 
 /** Converts a stored checkpoint into the protobuf message for the command-line tools. */
-export async function toCheckpointMessage({
-  manifest: { pid, version, command, timeMs, node, uid },
-  directory,
-}: StoredCheckpoint): Promise<Checkpoint> {
+export async function toCheckpointMessage(found: ListedCheckpoint): Promise<Checkpoint> {
+  const { manifest, directory } = found;
+  const { pid, version, command, timeMs, node, uid } = manifest;
   return {
     pid,
     version,
@@ -352,6 +347,7 @@ export async function toCheckpointMessage({
     uid,
     directory,
     sizeBytes: await bytesOnDisk([{ directory }]),
+    incompatible: 'refusal' in found,
   };
 }
 

@@ -22,12 +22,12 @@ export function checkpointText({ pid, version, timeMs, directory, node }: Checkp
 
 /** Returns a table with one line per checkpoint. Lines are truncated to `maxWidth` columns, if given. */
 export function checkpointLines(checkpoints: readonly Checkpoint[], maxWidth?: number): string[] {
-  const rows = checkpoints.map(({ pid, version, timeMs, sizeBytes, command }) => [
+  const rows = checkpoints.map(({ pid, version, timeMs, sizeBytes, command, incompatible }) => [
     String(pid),
     String(version),
     dateOf(timeMs),
     formatBytes(sizeBytes),
-    command,
+    incompatible ? `[incompatible] ${command}` : command,
   ]);
   return layoutTable(COLUMNS, rows, maxWidth === undefined ? {} : { maxWidth });
 }

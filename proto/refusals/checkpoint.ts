@@ -335,7 +335,21 @@ export const CHECKPOINT_REFUSALS = {
     message: ({ directory }: { directory: string }) =>
       `${directory} was written by an incompatible version of krg`,
     summary: 'The manifest has an unknown format.',
-    remedy: 'Use the version of krg that wrote the checkpoint.',
+    remedy: 'Use the version of krg that wrote the checkpoint, or remove it with `checkpoint -r`.',
+  },
+  'checkpoint-old-needs-caller': {
+    kind: 'not-permitted',
+    message: ({ directory }: { directory: string }) =>
+      `${directory} is from an older krg that did not protect the recorded credentials, so krg does not restart it automatically`,
+    summary: 'A checkpoint of format 2 restarts only on request.',
+    remedy: 'As root, run `restart -d` with the directory of the checkpoint.',
+  },
+  'checkpoint-old-root-opened': {
+    kind: 'not-permitted',
+    message: ({ directory, path }: { directory: string; path: string }) =>
+      `${directory} has ${path} open, which only root can open, and the older krg that wrote the checkpoint did not record which access the program had`,
+    summary: 'Root cannot safely reopen a file for a checkpoint of format 2.',
+    remedy: 'Use the version of krg that wrote the checkpoint, or remove it with `checkpoint -r`.',
   },
   'checkpoint-manifest-unreadable': {
     kind: 'not-found',

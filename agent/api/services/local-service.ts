@@ -152,7 +152,7 @@ function handlers(
     ),
     Checkpoints: unary((request) => restarts.list(request, actor)),
     RemoveCheckpoints: unary((request) => restarts.remove(request, actor)),
-    Restart: unary((request) => restarts.plan(request, actor)),
+    Restart: unary((request) => restarts.plan(request, caller)),
     Jobs: unary(() => jobs.listCluster()),
     KeepFiles: unary(({ pid }) => jobs.keepFiles(pid, actor)),
     Attach: unary(({ pid }) => jobs.attach(pid, actor)),
