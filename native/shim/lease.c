@@ -1,7 +1,7 @@
 /*
  * The remote node's side of the lease of a fault-tolerant job. The shim (the job's parent on this node)
  * freezes the job unless the home node keeps renewing the lease. The home node can then restart the job
- * elsewhere after a partition. agent/migration/protocol/lease.ts explains why these durations ensure that two
+ * elsewhere after a partition. agent/migration/protocol/lease.ts explains why the durations ensure that two
  * copies never run concurrently.
  */
 #include "shim/lease.h"
@@ -12,9 +12,6 @@
 #include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
-
-static const long long RENEW_INTERVAL_MS = 5000;  /* LEASE.renewIntervalMs */
-static const long long LEASE_DURATION_MS = 20000; /* LEASE.remoteExpiryMs */
 
 static long long boot_ms(void) {
     struct timespec now;
@@ -40,19 +37,20 @@ static void set_timer(struct lease *lease) {
 
 void lease_handle(struct lease *lease, const struct frame *frame) {
     LeaseRenewal *renewal = UNPACK(lease_renewal, frame);
-    const long long requested_ms = renewal == NULL ? 0 : (long long)renewal->requested_ms, now = boot_ms();
+    if (renewal == NULL) return;
+    const long long requested_ms = (long long)renewal->requested_ms, now = boot_ms();
+    const long long duration_ms = renewal->duration_ms;
+    lease->renew_interval_ms = renewal->renew_interval_ms;
     free_control(renewal);
-    lease->renews = true;
     if (requested_ms == 0 || !lease->granted)
         /*
          * Request a renewal immediately. The request also tells the home node whether the shim holds the
          * lease.
          */
         lease->next_renewal_ms = now;
-    if (requested_ms <= 0 || requested_ms > now || requested_ms + LEASE_DURATION_MS <= lease->expires_ms)
-        return;
+    if (requested_ms <= 0 || requested_ms > now || requested_ms + duration_ms <= lease->expires_ms) return;
     lease->granted = true;
-    lease->expires_ms = requested_ms + LEASE_DURATION_MS;
+    lease->expires_ms = requested_ms + duration_ms;
     set_timer(lease);
     if (lease->frozen && now < lease->expires_ms) set_frozen(lease, false);
 }
@@ -74,8 +72,8 @@ bool lease_outlasts(const struct lease *lease, long long duration_ms) {
 
 void lease_renew(struct lease *lease, struct connection *connection) {
     long long now = boot_ms();
-    if (!lease->renews || now < lease->next_renewal_ms) return;
-    lease->next_renewal_ms = now + RENEW_INTERVAL_MS;
+    if (lease->renew_interval_ms == 0 || now < lease->next_renewal_ms) return;
+    lease->next_renewal_ms = now + lease->renew_interval_ms;
     queue_control(connection, FRAME_LEASE,
                   CONTROL(lease_renewal, .requested_ms = (uint64_t)now, .has_is_granted = true,
                           .is_granted = lease->granted));
@@ -83,5 +81,5 @@ void lease_renew(struct lease *lease, struct connection *connection) {
 
 int lease_timeout_ms(const struct lease *lease) {
     long long remaining_ms = lease->next_renewal_ms - boot_ms();
-    return !lease->renews ? -1 : remaining_ms < 0 ? 0 : (int)remaining_ms;
+    return lease->renew_interval_ms == 0 ? -1 : remaining_ms < 0 ? 0 : (int)remaining_ms;
 }

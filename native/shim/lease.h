@@ -12,14 +12,15 @@
 struct lease {
     bool granted;
     bool frozen;
-    bool renews; /* the home node expects renewal requests */
-    int timer;   /* timerfd that fires at `expires_ms`; 0: not yet created */
+    int timer; /* timerfd that fires at `expires_ms`; 0: not yet created */
     long long expires_ms, next_renewal_ms;
+    long long renew_interval_ms; /* 0: the home node expects no renewal requests */
 };
 
 /*
- * Handles a LEASE frame, which carries a timestamp. A timestamp of 0 tells the shim to start requesting
- * renewals. Any other timestamp echoes a request and extends the lease from the time of that request.
+ * Handles a LEASE frame, which carries a timestamp and the durations. A timestamp of 0 tells the shim to
+ * start requesting renewals. Any other timestamp echoes a request and extends the lease from the time of that
+ * request.
  */
 void lease_handle(struct lease *lease, const struct frame *frame);
 

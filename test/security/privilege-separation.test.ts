@@ -378,7 +378,11 @@ signal.sigwait([signal.SIGUSR2]); os.execv(sys.argv[1], sys.argv[1:])`;
     const renewAndExpect = async (ageMs: number, frozen: string): Promise<void> => {
       leased.link.send(
         FRAME.lease,
-        encodeControl('LeaseRenewal', { requestedMs: Math.floor(uptime() * 1000) - ageMs }),
+        encodeControl('LeaseRenewal', {
+          requestedMs: Math.floor(uptime() * 1000) - ageMs,
+          durationMs: 20_000,
+          renewIntervalMs: 5000,
+        }),
       );
       await eventually(
         () => Promise.resolve(readFileSync(join(cgroup, 'cgroup.events'), 'utf8')),
@@ -387,7 +391,7 @@ signal.sigwait([signal.SIGUSR2]); os.execv(sys.argv[1], sys.argv[1:])`;
     };
     try {
       await leased.run(['/bin/cat']);
-      await renewAndExpect(30_000, '1'); // a lease lasts 20 s
+      await renewAndExpect(30_000, '1');
       await renewAndExpect(1000, '0');
     } finally {
       leased.stop();

@@ -3,6 +3,7 @@
 // restarted only once every node has reported that it has no copy, or has been silent for so long that its
 // copy must be frozen.
 import { LEASE } from '../../migration/protocol/lease';
+import { scaledMs } from '../../platform/daemon/timeout-scale';
 import type { AgentContext } from '../../context';
 
 const RPC_TIMEOUT_MS = 2000;
@@ -29,7 +30,7 @@ export async function findPossibleLiveCopy(
   const holder = replies.find(({ found }) => found === true);
   if (holder !== undefined) return `${holder.name} still has a copy of the job and is about to kill it`;
   const unreachable = replies.find(({ found }) => found === undefined);
-  const timeoutMs = Math.max(1000 * config.limits.remote_timeout_s, LEASE.homeExpiryMs);
+  const timeoutMs = Math.max(1000 * config.limits.remote_timeout_s, scaledMs(LEASE.homeExpiryMs));
   return unreachable === undefined || agentUptimeMs > timeoutMs
     ? undefined
     : `${unreachable.name} is unreachable and may still run the job; waiting up to ${timeoutMs / 1000} s`;

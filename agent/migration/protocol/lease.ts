@@ -4,9 +4,9 @@
 // docs/design/fault-tolerance.md.
 
 /**
- * The lease durations, in ms. On the remote node, native/shim/lease.c requests a renewal every
- * `renewIntervalMs`, and freezes the job `remoteExpiryMs` after sending the last request that was granted.
- * The home node restarts the job no earlier than `homeExpiryMs` after its last grant.
+ * The lease durations, in ms. The home node sends the first two to the remote node. There, native/shim/lease.c
+ * requests a renewal every `renewIntervalMs`, and freezes the job `remoteExpiryMs` after sending the last request
+ * that was granted. The home node restarts the job no earlier than `homeExpiryMs` after its last grant.
  *
  * Only the rates of the two clocks matter; their readings are never compared. A delayed grant is safe,
  * because the remote node counts from the time of the request.
@@ -44,10 +44,8 @@ export function msUntilRestart(
   { leaseRenewedMs, silentMs, unreachableMs }: LeaseView,
   nowMs: number,
   remoteTimeoutMs: number,
+  homeExpiryMs: number = LEASE.homeExpiryMs,
 ): number {
-  const untilDeadMs = unreachableMs === 0 ? Infinity : LEASE.homeExpiryMs - unreachableMs;
-  return Math.max(
-    leaseRenewedMs + LEASE.homeExpiryMs - nowMs,
-    Math.min(untilDeadMs, remoteTimeoutMs - silentMs),
-  );
+  const untilDeadMs = unreachableMs === 0 ? Infinity : homeExpiryMs - unreachableMs;
+  return Math.max(leaseRenewedMs + homeExpiryMs - nowMs, Math.min(untilDeadMs, remoteTimeoutMs - silentMs));
 }

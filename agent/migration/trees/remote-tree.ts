@@ -43,7 +43,8 @@ import {
 import type { ChannelRecord, HomeRecord, StreamPosition } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
 import { msUntilNodeDead } from '../protocol/in-doubt';
-import { msUntilRestart, type LeaseView } from '../protocol/lease';
+import { scaledMs } from '../../platform/daemon/timeout-scale';
+import { LEASE, msUntilRestart, type LeaseView } from '../protocol/lease';
 import type { RelayBarriers } from '../sandbox/tree-barriers';
 import { BarrierQueue } from './barrier-queue';
 import { formatBytes, formatMs } from '../../../scheduler/state/format';
@@ -55,6 +56,11 @@ const MAX_RETRY_DELAY_MS = 2000;
 // The agent enters a deputy's network namespace through the deputy's PID. After the deputy's exit, a restarted
 // agent thus cannot reach a stream holder in another namespace, and the holder must not wait long.
 const UNREACHABLE_HOLDER_TIMEOUT_MS = 10_000;
+/** The durations that this node sends with each offer and renewal of a lease. */
+const LEASE_TERMS = {
+  durationMs: scaledMs(LEASE.remoteExpiryMs),
+  renewIntervalMs: scaledMs(LEASE.renewIntervalMs),
+};
 const MAX_REASON_LENGTH = 200;
 const UNASSIGNABLE_PID = 2 ** 22; // the kernel's PID_MAX_LIMIT
 const maskOf = (...names: NodeJS.Signals[]): number =>
@@ -589,7 +595,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     const view = this.leaseView(nowMs, silentMs);
     const timeoutMs = this.failureTimeoutMs;
     return this.isLeased
-      ? msUntilRestart(view, nowMs, timeoutMs)
+      ? msUntilRestart(view, nowMs, timeoutMs, scaledMs(LEASE.homeExpiryMs))
       : msUntilNodeDead(silentMs, view.unreachableMs, timeoutMs);
   }
 
@@ -658,7 +664,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    */
   offerLease(): void {
     if (this.joined && this.record.checkpoint?.survives === true)
-      this.relay?.send(FRAME.lease, encodeControl('LeaseRenewal', { requestedMs: 0 }));
+      this.relay?.send(FRAME.lease, encodeControl('LeaseRenewal', { requestedMs: 0, ...LEASE_TERMS }));
   }
 
   // Echoes the request's timestamp, which is on the remote node's clock. The lease counts from that
@@ -666,7 +672,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private renewLease({ payload }: ReceivedFrame): void {
     const { requestedMs, isGranted } = decodeControl('LeaseRenewal', payload);
     this.leaseRenewedMs = awakeMs();
-    this.relay?.reply(FRAME.lease, encodeControl('LeaseRenewal', { requestedMs }));
+    this.relay?.reply(FRAME.lease, encodeControl('LeaseRenewal', { requestedMs, ...LEASE_TERMS }));
     if (isGranted === true && !this.isLeased) this.emit('leased');
   }
 

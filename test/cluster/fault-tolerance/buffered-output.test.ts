@@ -39,6 +39,7 @@ async function linesRead(): Promise<Line[]> {
 }
 
 beforeAll(async () => {
+  process.env['KRG_TIMEOUT_SCALE'] = '1'; // the one failover in CI that waits for a lease of the real duration
   lab = await startLab({ nodes: 2, deadAfterS: 5 });
   await runInNode(`
     sed -i 's/^interval = "auto"/interval = "4s"/' /run/krg/krg.toml
