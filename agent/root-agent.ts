@@ -5,6 +5,7 @@
 // the process on its home node, where the process started. A task is a JavaScript program that migrates by
 // serializing its own state.
 import { chmodSync, existsSync, mkdirSync, rmSync } from 'node:fs';
+import { release } from 'node:os';
 import { isIPv6, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { localRange } from '../proto';
@@ -46,6 +47,7 @@ import { DepartureImages } from './migration/common/departure-images';
 import { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
 import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
+import { requireSupportedKernel } from './platform/linux/kernel-features';
 import { RefreshLimit } from './platform/linux/refresh-limit';
 import { limitWaitsForExec, loadProcReader } from './platform/linux/proc/exec-locked-entries';
 import { installNodeWorkarounds } from './cluster/rpc/node-workarounds';
@@ -165,6 +167,7 @@ export async function startRootAgent(
   onRemoved: () => void,
   extendStopTimeout: (ms: number) => void,
 ): Promise<() => Promise<void>> {
+  requireSupportedKernel(release());
   loadCertificateFilter(nativeDirectory); // before the first TLS context
   installNodeWorkarounds();
   const node = await openNode(liveConfig, nativeDirectory);
