@@ -38,14 +38,14 @@ import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { Restarts } from '../../checkpoint/restarts';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
-import { scanRequests } from './decode-requests';
+import { rejectScanFailures, scanRequests } from './decode-requests';
 import type { ClusterWatch } from '../watch/cluster-watch';
 import { addServices, refuseService, unary, type ServiceBinding } from '../../cluster/rpc/handlers';
 import type { ProgressRequests } from '../processes/progress-requests';
 import { FrameFilter } from '../../cluster/rpc/frame-filter';
 
 const SERVER_OPTIONS = {
-  interceptors: [guardMessages('Local'), guardMessages('Tasks')],
+  interceptors: [rejectScanFailures, guardMessages('Local'), guardMessages('Tasks')],
   'grpc.max_receive_message_length': 1 << 20,
   'grpc.max_send_message_length': 64 << 20,
   'grpc.max_concurrent_streams': 100,
