@@ -32,7 +32,7 @@ afterAll(async () => {
   await lab.stop();
 });
 
-test('keeps a process with a changing PID in a restricted cgroup', async () => {
+test.concurrent('keeps a process with a changing PID in a restricted cgroup', async () => {
   // Each process is replaced by a sibling at once, and reports an escape from the cgroup.
   const hopper = `
 import ctypes, os, time
@@ -53,7 +53,7 @@ while not os.path.exists("/run/stop-hopping"):
   expect((await run.result()).stdout).toBe(`${pid}\n`);
 });
 
-test.each([
+test.concurrent.each([
   ['is threaded', 'mkdir $service/threads; echo threaded >$service/threads/cgroup.type'],
   ['allows no children', 'echo 0 >$service/cgroup.max.descendants'],
 ])('keeps a process in a delegated cgroup that %s', async (name, sabotage) => {
@@ -64,7 +64,7 @@ test.each([
   expect(stderr.match(/\[cgroup-unusable\]/g)).toHaveLength(2);
 });
 
-test('creates no capability record below the freeze cgroup of a failing migration', async () => {
+test.concurrent('creates no capability record below the freeze cgroup of a failing migration', async () => {
   // The tree runs in the freeze cgroup while the agent waits for the vfork child.
   const program = `
 import ctypes, os, subprocess, time

@@ -149,7 +149,13 @@ os.execvp(sys.argv[2], sys.argv[2:])`;
       const message = expect.stringMatching(refusalText('pid-held-by-survivors', pid)) as string;
       expect(await callAgent(lab, 'n1', (agent) => agent.destinations(Number(pid)))).toEqual({
         ok: true,
-        value: { cantmove: '', nodes: [{ node: 2, message }] },
+        value: {
+          cantmove: '',
+          nodes: [
+            { node: 2, message },
+            { node: 3, message: '' },
+          ],
+        },
       });
     } finally {
       holder.stdin.end();

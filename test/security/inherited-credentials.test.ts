@@ -210,14 +210,14 @@ describe('login UIDs', () => {
     return lab.exec('n1', [...login, ...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
   }
 
-  test.concurrent.each([ATTACKER, COLLEAGUE])(
+  test.each([ATTACKER, COLLEAGUE])(
     "gives a remote exec and a task the caller's login UID %d, which they cannot change",
     async (loginUid) => {
       const task = `import { execSync } from 'node:child_process';
       export default { init: () => 0, run: () => String(execSync(${JSON.stringify(FORGE)})).trim() };`;
-      await lab.output('n1', ['sh', '-c', `cat >/run/login-task-${loginUid}.mjs`], { stdin: task });
+      await lab.output('n1', ['sh', '-c', 'cat >/run/login-task.mjs'], { stdin: task });
       const script = `for files in home node; do krgrun --node n2 --files $files sh -c '${FORGE}'; done
-      for node in n1 n2; do krgrun --node $node --task /run/login-task-${loginUid}.mjs; done`;
+      for node in n1 n2; do krgrun --node $node --task /run/login-task.mjs; done`;
       expect(await inSession(loginUid, script)).toMatchObject({
         stdout: `${loginUid}\n`.repeat(4),
         stderr: '',
@@ -225,7 +225,7 @@ describe('login UIDs', () => {
     },
   );
 
-  test.concurrent.each([ATTACKER, COLLEAGUE, NO_LOGIN])(
+  test.each([ATTACKER, COLLEAGUE, NO_LOGIN])(
     'keeps the login UID %d in migrations and a restart',
     async (loginUid) => {
       const script = `dir=$(mktemp -d); cd $dir
@@ -243,7 +243,7 @@ for step in "0123":
     },
   );
 
-  test.concurrent.each([
+  test.each([
     [NO_LOGIN, { stdout: `${ATTACKER}\n` }],
     [COLLEAGUE, { stdout: '', stderr: expect.stringContaining(`the login UID ${COLLEAGUE}`) }],
   ])('does not return the login UID %d to a later session in a restart', async (loginUid, expected) => {

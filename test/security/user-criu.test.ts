@@ -15,7 +15,6 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Writer } from 'protobufjs/minimal';
 import { assertOnlyCriuImages } from '../../agent/checkpoint/store';
 import { identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
@@ -758,16 +757,6 @@ test('rejects a received checkpoint with so many files that the agent would stal
 
 test("rejects an image whose empty entries would exhaust the agent's memory", () => {
   expect(() => entriesOf(Buffer.alloc(5 << 20)).length).toThrow('more than 131072 entries');
-});
-
-test('bounds the work on many images that are each within the limits', async () => {
-  const image = Buffer.alloc(8 + 4 * 10_000); // empty entries
-  const parse = (count: number): void => {
-    for (let index = 0; index < count; index++) entriesOf(image);
-  };
-  expect(() => parse(300)).toThrow('too many entries and fields');
-  await nextTurn();
-  expect(() => parse(10)).not.toThrow();
 });
 
 test('keeps a subordinate GID without a name on its node', () => {

@@ -12,7 +12,6 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setImmediate } from 'node:timers/promises';
 import { renumberExternalLeaders } from '../../../agent/checkpoint/restart-images';
 import { changeImage, numberIn } from '../../../agent/platform/criu/image-format';
 import { ghostsIn, renameGhosts, unreadableGhostReason } from '../../../agent/platform/criu/image-ghosts';
@@ -96,8 +95,6 @@ async function run(operate: (directory: string) => unknown, directory: string): 
 }
 
 export const fuzz: FuzzTarget = async (data, mark) => {
-  // image-format.ts limits the work in one turn of the event loop, so each input needs a turn of its own.
-  await setImmediate();
   const input = new FuzzInput(data, WORDS);
   const directory = mkdtempSync(join(tmpdir(), 'krg-fuzz-'));
   try {

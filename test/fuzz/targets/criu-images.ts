@@ -10,7 +10,6 @@
 // Covers: agent/platform/criu/image-timers.ts
 // Explores: agent/platform/criu/unprivileged-images.ts agent/platform/criu/rpc.ts agent/platform/criu/criu.ts
 import assert from 'node:assert/strict';
-import { setImmediate } from 'node:timers/promises';
 import { firstError } from '../../../agent/platform/criu/criu';
 import { entriesOf } from '../../../agent/platform/criu/image-format';
 import { ghostsIn, withNewNames } from '../../../agent/platform/criu/image-ghosts';
@@ -129,9 +128,7 @@ function playLog(input: FuzzInput): void {
   assertPrintable(line);
 }
 
-export const fuzz: FuzzTarget = async (data, mark) => {
-  // image-format.ts limits the work in one turn of the event loop, so each input needs a turn of its own.
-  await setImmediate();
+export const fuzz: FuzzTarget = (data, mark) => {
   const input = new FuzzInput(data, WORDS);
   input.pick([playImage, playLog])(input, mark);
 };
