@@ -63,26 +63,8 @@ void record_applied(uint64_t number);
  */
 void invalidate_all(void);
 
-/* Sends a NOTIFY_CHANGE message, in order with the invalidations. */
-void send_change(const struct change *change);
-
 /* Drops the pages of a file from the remote cache. Later barriers wait until the pages are gone. */
 void invalidate_pages(uint32_t id);
-
-/*
- * Invalidates the name of a mount point. If `is_unmounted`, the remote kernel detaches its mount immediately,
- * instead of at the next lookup.
- */
-void invalidate_mount_name(uint32_t directory, const char *name, bool is_unmounted);
-
-/* Makes the remote kernel look up every file below the directory `top` again. Scans the inode table. */
-void invalidate_names_below(uint32_t top);
-
-/*
- * Remembers that `name` does not exist in `directory`. Returns true if the remote kernel may cache the
- * negative entry with a long timeout.
- */
-bool track_negative_entry(uint32_t directory, const char *name);
 
 /*
  * Replies to the hello of a new connection, makes the connection current, and replays the invalidations that

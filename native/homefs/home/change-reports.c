@@ -1,8 +1,8 @@
 /* Translates fanotify events into NOTIFY_CHANGE messages. See change-reports.h. */
 #include "homefs/home/change-reports.h"
 
-#include "homefs/home/cache-invalidation.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/invalidations.h"
 
 #include <stdio.h>
 #include <sys/inotify.h>

@@ -12,6 +12,7 @@
 #include "homefs/home/dry-run.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/savepoints.h"
 #include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
 #include "lib/ghost-name.h"

@@ -7,7 +7,7 @@
  * so blocks are saved only for files in which fanotify can detect such changes.
  */
 #pragma once
-#include "homefs/home/savepoints.h"
+#include "homefs/home/rollback.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -5,9 +5,9 @@
  */
 #include "homefs/home/entries.h"
 
-#include "homefs/home/cache-invalidation.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/invalidations.h"
 #include "homefs/home/mount-points.h"
 #include "homefs/home/proc-path.h"
 #include "homefs/home/watches.h"

@@ -551,6 +551,12 @@ void identify_node(uint64_t id, uint64_t *dev, uint64_t *ino) {
     *ino = used ? nodes->entries[id].ino : 0;
 }
 
+uint64_t device_of_node(uint64_t id) {
+    uint64_t dev, ino;
+    identify_node(id, &dev, &ino);
+    return dev;
+}
+
 uint32_t name_of_node(uint32_t id, char *name) {
     pthread_mutex_lock(&state_lock);
     const struct node *node = &nodes->entries[id];

@@ -94,6 +94,9 @@ bool update_node_stamp(uint32_t id, uint64_t stamp);
 /* Returns the file's st_dev and st_ino on this machine, or zeros if the ID is not in use. */
 void identify_node(uint64_t id, uint64_t *dev, uint64_t *ino);
 
+/* Returns the file's st_dev, or 0 if the ID is not in use. */
+uint64_t device_of_node(uint64_t id);
+
 /*
  * Copies the node's name into `name` (NAME_MAX + 1 bytes) and returns the parent's ID. Returns 0 if the node
  * has no name.

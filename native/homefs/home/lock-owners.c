@@ -5,9 +5,7 @@
  */
 #include "homefs/home/lock-owners.h"
 
-#include "homefs/home/entries.h"
 #include "homefs/home/inodes.h"
-#include "homefs/home/mapped-files.h"
 #include "homefs/home/proc-path.h"
 #include "lib/control.h"
 #include "lib/read-line.h"
@@ -163,7 +161,7 @@ static int stat_owner_file(const struct owner *owner, char *path, ssize_t *size,
     return result;
 }
 
-static size_t describe_owner(const struct owner *owner, unsigned char *into, size_t capacity) {
+static size_t describe_owner(const struct owner *owner, bool may_move, unsigned char *into, size_t capacity) {
     char path[PATH_MAX + 1], kind[16];
     struct flock range;
     struct stat file;
@@ -171,7 +169,6 @@ static size_t describe_owner(const struct owner *owner, unsigned char *into, siz
     ssize_t size;
     if (stat_owner_file(owner, path, &size, &file) != 0) return 0;
     path[size] = '\0';
-    bool may_move = owner->has_used_ranges && has_pending_claim(owner->node);
     const char *locks = may_move ? PENDING_LOCK_TEXT : read_locks(owner);
     for (const char *at = locks; (at = strstr(at, "\nlock:")) != NULL; at++) {
         if (!parse_lock(at, kind, &range)) continue;
@@ -187,10 +184,11 @@ static size_t describe_owner(const struct owner *owner, unsigned char *into, siz
     return length;
 }
 
-size_t describe_owners(unsigned char *into, size_t capacity) {
+size_t describe_owners(unsigned char *into, size_t capacity, bool (*may_move_ranges)(uint64_t node)) {
     size_t length = 0;
     for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
-        length += describe_owner(at, into + length, capacity - length);
+        length += describe_owner(at, at->has_used_ranges && may_move_ranges(at->node), into + length,
+                                 capacity - length);
     return length;
 }
 

@@ -78,8 +78,8 @@ enum { MAX_OWNER_RANGES = 256 };
  */
 int list_owner_ranges(const struct owner *owner, struct flock *ranges);
 
-/* Implements describe_locks() of locks.h. */
-size_t describe_owners(unsigned char *into, size_t capacity);
+/* Implements describe_locks() of locks.h. The range locks of a file count as pending if `may_move_ranges`. */
+size_t describe_owners(unsigned char *into, size_t capacity, bool (*may_move_ranges)(uint64_t node));
 /* Implements copy_lock() of locks.h, and also returns the lock's owner in `*owner`. */
 int copy_owner_descriptor(uint32_t number, struct lock_copy *lock, struct owner **owner);
 

@@ -344,6 +344,11 @@ int do_interrupt(struct request *request) {
     return 0;
 }
 
+void send_lock_reply(struct request *request, int result) {
+    flush_changes();
+    send_reply(request, result);
+}
+
 /* Retries all waiting requests. Returns the number that still wait. */
 static int retry_waiters_locked(void) {
     static struct reply_buffer reply_buffer;
@@ -359,7 +364,7 @@ static int retry_waiters_locked(void) {
         if (waits) continue;
         at->used = false;
         at->request.reply = &reply_buffer;
-        send_reply(&at->request, result);
+        send_lock_reply(&at->request, result);
     }
     return left;
 }
@@ -532,7 +537,7 @@ bool adopt_process_locks(const struct lock_copy *lock, int fd) {
 
 size_t describe_locks(unsigned char *into, size_t capacity) {
     pthread_mutex_lock(&state_lock);
-    size_t length = describe_owners(into, capacity);
+    size_t length = describe_owners(into, capacity, has_pending_claim);
     pthread_mutex_unlock(&state_lock);
     return length;
 }

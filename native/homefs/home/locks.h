@@ -12,6 +12,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/*
+ * Like send_reply(), for a request for which is_lock_request() is true. First sends the invalidations for all
+ * earlier changes, so that the lock's new holder sees the previous holder's writes.
+ */
+void send_lock_reply(struct request *request, int result);
+
 /* Starts the thread that retries blocked lock requests. */
 void start_lock_retries(void);
 

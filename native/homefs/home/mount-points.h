@@ -1,7 +1,7 @@
 /*
  * Mount points in the homefs file server on the home node. The remote end mirrors each of the home's file
- * systems with a FUSE mount (remote/mounter.h). This module recognizes mount points during lookups, and
- * announces the mounts that come and go. Every `directory` is a FUSE node ID.
+ * systems with a FUSE mount (remote/mounter.h). This module recognizes mount points during lookups.
+ * Every `directory` is a FUSE node ID.
  */
 #pragma once
 #include "homefs/home/replies.h"
@@ -21,14 +21,5 @@ int open_child(int fd, uint32_t directory, const char *name, bool is_for_listing
  */
 int finish_lookup(struct request *request, int fd);
 
-/* Answers the mounter's lookup of a decimal node ID in the FUSE root. */
-int look_up_by_number(struct request *request);
-
-/* Starts to follow the mount table; call in each worker process, before start_barriers(). */
-void init_mount_watch(void);
-
-/* Whether the mount table has changed since the previous call. Never true without init_mount_watch(). */
-bool has_mount_table_changed(void);
-
-/* Invalidates the names of the mounts that were added or removed. Not thread-safe. */
-void invalidate_changed_mounts(void);
+/* Remembers the mounts that exist when a worker starts. `table_fd` is from open_mount_table(). */
+void note_initial_mounts(int table_fd);

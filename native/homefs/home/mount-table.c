@@ -69,6 +69,10 @@ const struct mount_line *find_mount(const struct mount_table *table, unsigned id
     return bsearch(&(struct mount_line){.id = id}, table->lines, table->count, sizeof *table->lines, by_id);
 }
 
+const char *mount_point_of(const struct mount_line *line) {
+    return strrchr(line->place, ' ') + 1;
+}
+
 bool is_shield(const struct mount_table *table, const struct mount_line *line) {
     const struct mount_line *parent = find_mount(table, line->parent);
     return parent != NULL && strcmp(parent->place, line->place) == 0;

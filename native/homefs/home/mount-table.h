@@ -28,5 +28,8 @@ void free_mount_table(struct mount_table *table);
 /* Returns the mount with this ID, or NULL. */
 const struct mount_line *find_mount(const struct mount_table *table, unsigned id);
 
+/* Returns the mount point, with mountinfo's escapes. */
+const char *mount_point_of(const struct mount_line *line);
+
 /* Whether a mount covers an identical mount, as those of mount-shields.h do. */
 bool is_shield(const struct mount_table *table, const struct mount_line *line);

@@ -14,6 +14,7 @@
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/savepoints.h"
 #include "homefs/home/undo-store.h"
 #include "homefs/home/watches.h"
 #include "lib/file-btime.h"

@@ -6,7 +6,7 @@
  * open, so that a rollback can bring the file back.
  */
 #pragma once
-#include "homefs/home/savepoints.h"
+#include "homefs/home/rollback.h"
 
 #include <stdint.h>
 

@@ -12,11 +12,13 @@
 #include "homefs/home/mount-points.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/proc-path.h"
+#include "homefs/home/savepoints.h"
 #include "homefs/home/special-files.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -45,6 +47,19 @@ static int reply_with_home_root(struct request *request) {
     struct fuse_entry_out *entry = (void *)request->reply->body;
     int error = make_entry(entry, reopen(home_root_descriptor(), O_PATH), FUSE_ROOT_ID, "");
     return error < 0 ? error : (int)sizeof *entry;
+}
+
+/* Answers the mounter's lookup of a decimal node ID in the FUSE root. */
+static int look_up_by_number(struct request *request) {
+    struct fuse_entry_out *entry = (void *)request->reply->body;
+    uint64_t number = strtoull(request->name, NULL, 10);
+    uint32_t id = node_of_stub(number);
+    if (id <= FUSE_ROOT_ID || (number != id && type_of_node(id) != S_IFDIR)) return -ENOENT;
+    int error = make_uncached_entry(entry, id);
+    if (error != 0) return error;
+    entry->nodeid = number;
+    if (number != id) entry->attr_valid = 0;
+    return (int)sizeof *entry;
 }
 
 int do_lookup(struct request *request) {

@@ -6,7 +6,6 @@
  */
 #include "homefs/home/replies.h"
 
-#include "homefs/home/cache-invalidation.h"
 #include "homefs/home/watches.h"
 #include "lib/supervisor.h"
 
@@ -145,7 +144,6 @@ void send_reply(struct request *request, int result) {
     *head = (struct fuse_out_header){
         .len = (uint32_t)size, .error = result < 0 ? result : 0, .unique = request->in.unique};
     if (!expects_reply(request->in.opcode)) return;
-    if (is_lock_request(request->in.opcode)) flush_changes();
     store_reply(request);
     pthread_mutex_lock(&send_lock);
     if (request->change_count != current_change_count())

@@ -257,5 +257,5 @@ void dispatch_request(struct request *request) {
     send_checkpoint_requests();
     if (result >= 0 && has_trailing_attributes(opcode)) result = add_attributes(request, result);
     if (result >= 0 && opcode == FUSE_OPEN) append_contents(request);
-    if (result != REPLY_DEFERRED) send_reply(request, result);
+    if (result != REPLY_DEFERRED) (is_lock_request(opcode) ? send_lock_reply : send_reply)(request, result);
 }

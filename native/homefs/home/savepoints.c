@@ -6,18 +6,11 @@
  */
 #include "homefs/home/savepoints.h"
 
-#include "homefs/home/content-log.h"
-#include "homefs/home/dry-run.h"
-#include "homefs/home/inodes.h"
-#include "homefs/home/name-log.h"
-#include "homefs/home/proc-path.h"
 #include "homefs/home/undo-store.h"
 #include "lib/agent-link.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <unistd.h>
 
 enum { MAX_TREES = 4096 };
 
@@ -38,12 +31,8 @@ static struct {
 /* Lock order: an undo log's lock first, then this lock. */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
-bool init_undo_log(int temp_directory) {
+void init_savepoints(void) {
     trees = allocate_log(sizeof *trees);
-    init_name_log();
-    init_content_log(temp_directory);
-    init_saved_nodes();
-    return seal_undo_store();
 }
 
 /*
@@ -110,6 +99,12 @@ bool is_undo_logged(uint32_t pid) {
     return logged;
 }
 
+bool is_log_complete(uint32_t pid, uint64_t savepoint) {
+    const bool is_complete = lock_tree(pid)->unrecoverable_since < savepoint;
+    unlock_trees();
+    return is_complete;
+}
+
 void request_checkpoint(uint32_t pid, uint64_t savepoint) {
     struct tree_state *tree = lock_tree(pid);
     if (tree->pid != 0 && savepoint >= tree->last_savepoint && tree->checkpoint_request == REQUEST_NONE) {
@@ -149,45 +144,6 @@ void mark_all_unrecoverable(void) {
 
 void mark_unloggable(uint32_t pid) {
     forbid_rollback(pid, trees->savepoint);
-}
-
-bool is_in_rollback(const struct rollback *rollback, uint32_t pid, uint64_t savepoint) {
-    return pid == rollback->tree_pid && savepoint >= rollback->savepoint;
-}
-
-bool stop_rollback(struct rollback *rollback, RollbackOutcome outcome, uint32_t id, const char *name) {
-    char path[PATH_MAX - NAME_MAX - 1] = "";
-    int fd = pin_node(id);
-    if (fd >= 0 && readlink(proc_path(fd), path, sizeof path - 1) < 0) path[0] = '\0';
-    if (fd >= 0) unpin_node(id);
-    snprintf(rollback->path, sizeof rollback->path, "%s%s%.*s", path, name[0] ? "/" : "", NAME_MAX, name);
-    rollback->outcome = outcome;
-    return false;
-}
-
-static void roll_back_tree(struct rollback *rollback) {
-    bool is_complete = lock_tree(rollback->tree_pid)->unrecoverable_since < rollback->savepoint;
-    unlock_trees();
-    rollback->outcome = is_complete ? ROLLBACK_OUTCOME__ROLLED_BACK : ROLLBACK_OUTCOME__LOG_INCOMPLETE;
-    if (!is_complete || !check_contents(rollback) || !check_names(rollback)) return;
-    /* Contents come first, because a removed file is recreated from its restored contents. */
-    if (roll_back_contents(rollback)) roll_back_names(rollback);
-}
-
-RollbackResult run_rollback(const Rollback *request) {
-    static struct rollback rollback;
-    RollbackResult result = ROLLBACK_RESULT__INIT;
-    rollback = (struct rollback){.tree_pid = request->tree->pid,
-                                 .savepoint = request->tree->savepoint,
-                                 .is_dry_run = request->is_dry_run,
-                                 .departed_ms = request->has_left_at_ms ? request->left_at_ms : UINT64_MAX};
-    begin_forecast(request->forecast);
-    roll_back_tree(&rollback);
-    result.forecast = own_forecast();
-    result.has_forecast = request->is_dry_run || result.forecast.len > 0;
-    result.outcome = rollback.outcome;
-    result.path = rollback.path;
-    return result;
 }
 
 void set_fenced(void) {

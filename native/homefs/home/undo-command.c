@@ -8,6 +8,7 @@
 #include "homefs/home/mask-mounts.h"
 #include "homefs/home/name-log.h"
 #include "homefs/home/savepoints.h"
+#include "homefs/home/undo-log.h"
 #include "homefs/home/undo-store.h"
 #include "homefs/syscalls.h"
 #include "lib/daemon.h"

@@ -5,7 +5,7 @@
  */
 #pragma once
 #include "homefs/protocol.h"
-#include "homefs/remote/sandbox.h"
+#include "homefs/remote/sandbox-config.h"
 
 /* Connection 0 serves the home's root file system. */
 enum { MAX_CONNECTIONS = 1024 };

@@ -22,6 +22,7 @@
 #include "homefs/home/requests.h"
 #include "homefs/home/savepoints.h"
 #include "homefs/home/special-files.h"
+#include "homefs/home/undo-log.h"
 #include "isolation.h"
 #include "lib/control.h"
 

@@ -67,7 +67,8 @@ static void play(struct reader input) {
     char *frame = map_for_input(MAX_MESSAGE_BYTES + 1);
     sessions = map_for_input(sizeof *sessions);
     state = map_for_input(sizeof *state);
-    oldest_invalidation = 1;
+    init_invalidation_log();
+    recover_invalidation_log(false);
     start_acceptor(&acceptor);
     for (struct reader message; next_message(&input, &message);) {
         for (int count = read_u8(&message) % 4; count > 0; count--) invalidate_entry(1, "name");
