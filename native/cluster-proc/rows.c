@@ -3,7 +3,7 @@
  * thread. Also looks up rows by PID and formats the /proc/PID files from a row. Used by krg-proc-view and
  * krg-procfs. The wire format is defined in proto/native/control.proto and agent/api/procfs/row-format.ts.
  *
- * Rows and file names originate on other nodes, which may be hostile. The parser drops an invalid row or file
+ * Rows and file names originate on other nodes. The parser drops an invalid row or file
  * and keeps the rest, so that one node cannot hide the processes of the others.
  */
 #include "cluster-proc/rows.h"

@@ -2,7 +2,7 @@
  * krg-compress compress|decompress INPUT OUTPUT MAX_BYTES: converts a checkpoint's memory image to or from
  * one Zstandard frame, which zstd(1) can also read; see agent/platform/criu/compressed-memory.ts.
  *
- * A user or an untrusted node chooses the bytes, so the program confines itself after opening both files.
+ * A user chooses the bytes, so the program confines itself after opening both files.
  * OUTPUT must not exist, and gets holes instead of zero pages. The program fails if OUTPUT would exceed
  * MAX_BYTES. After a failure, the caller must remove OUTPUT.
  */

@@ -6,9 +6,7 @@
  *
  *   krg-criu-worker --user root|CREDENTIALS [--env NAME=VALUE ...] [--clocks-of PID]
  *                   [--outsider UID:GID:CAPABILITIES]
- *                   [--freezer CGROUP [--sandbox HOLDER [--launcher ADDRESS]]] -- CRIU [ARGS...]
- *
- * --launcher is for a tainted tree. A copy of this program then does the work (lib/dump-launcher.h).
+ *                   [--freezer CGROUP [--sandbox HOLDER]] -- CRIU [ARGS...]
  *
  * --outsider creates the process for the check for Landlock (lib/outsider.h), and passes its PID to CRIU as
  * KRG_OUTSIDER. CAPABILITIES is a hexadecimal mask.
@@ -29,7 +27,6 @@
 #include "criu-worker/yama.h"
 #include "lib/clock.h"
 #include "lib/criu-worker.h"
-#include "lib/dump-launcher.h"
 #include "lib/errors.h"
 #include "lib/frames.h"
 #include "lib/linux-calls.h"
@@ -122,10 +119,13 @@ static void set_criu_owner(struct criu_context *criu, const char *text) {
 /* Parses argv and returns the CRIU command line. Exits with status 2 on a usage error. */
 static char **read_options(int argc, char **argv, struct criu_context *criu, bool *is_confined) {
     static const struct option long_options[] = {
-        {"env", required_argument, NULL, 'e'},      {"clocks-of", required_argument, NULL, 'c'},
-        {"user", required_argument, NULL, 'u'},     {"sandbox", required_argument, NULL, 'r'},
-        {"freezer", required_argument, NULL, 'f'},  {"outsider", required_argument, NULL, 'o'},
-        {"launcher", required_argument, NULL, 'l'}, {0},
+        {"env", required_argument, NULL, 'e'},
+        {"clocks-of", required_argument, NULL, 'c'},
+        {"user", required_argument, NULL, 'u'},
+        {"sandbox", required_argument, NULL, 'r'},
+        {"freezer", required_argument, NULL, 'f'},
+        {"outsider", required_argument, NULL, 'o'},
+        {0},
     };
     for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
@@ -137,7 +137,6 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
         case 'o': provide_outsider(optarg); break;
         case 'u': set_criu_owner(criu, optarg); break;
         case 'r': criu->sandbox_holder = optarg; break;
-        case 'l': criu->dump_launcher = optarg; break;
         case 'f':
             open_freezer(optarg);
             *is_confined = true;
@@ -148,8 +147,6 @@ static char **read_options(int argc, char **argv, struct criu_context *criu, boo
     if (argv[optind] == NULL) die(EXIT_USAGE, "missing command after --");
     if (!criu->is_root && criu->user == NULL) die(EXIT_USAGE, "missing --user");
     if (!*is_confined && criu->sandbox_holder != NULL) die(EXIT_USAGE, "missing --freezer");
-    criu->is_confined = criu->dump_launcher != NULL;
-    if (criu->is_confined && criu->sandbox_holder == NULL) die(EXIT_USAGE, "missing --sandbox");
     *is_confined |= !criu->is_root;
     return argv + optind;
 }
@@ -191,7 +188,7 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
     if (worker->pid < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (worker->pid == 0) {
         close_at_exec_from(3);
-        inherit_freezer();
+        fcntl(FREEZER, F_SETFD, 0);
         fcntl(PAGE_STREAM_PIPE, F_SETFD, 0);
         fcntl(PAGE_STREAM_SOCKET, F_SETFD, 0);
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), INPUT);
@@ -236,7 +233,7 @@ static bool forward_request(struct worker *worker) {
         if (worker->destination < 0 ||
             (worker->skip_source != NULL && !copy_inputs(worker->scratch, worker->skip_source)))
             kill(worker->pid, SIGKILL);
-    } else if (request != NULL && size > 0 && !(permit_tracing(request, size) && fill_freezer_substitute())) {
+    } else if (request != NULL && size > 0 && !permit_tracing(request, size)) {
         write_dump_error(worker->destination, failure());
         kill(worker->pid, SIGKILL);
     } else if (request != NULL && size > 0) {
@@ -318,18 +315,6 @@ static int kill_descendants(const struct worker *worker) {
     return criu_status;
 }
 
-/* Returns only in the copy that runs inside the Landlock domain around a tainted tree. */
-static void continue_in_domain(struct criu_context *criu) {
-    criu->namespace_fds = attach_to_original();
-    if (criu->namespace_fds != NULL) return;
-    const int status = run_copy_in_domain(criu->dump_launcher, criu->sandbox_holder);
-    if (status >= 0) exit(status);
-    fail("cannot reach krg-dump-launch, which confines the dump of a tainted process: %m");
-    const char *directory = receive_message(INPUT, CRIU_MAX_BYTES, &(size_t){0});
-    if (directory != NULL) write_dump_error(open(directory, O_PATH | O_DIRECTORY), failure());
-    exit(EXIT_REFUSED);
-}
-
 int main(int argc, char **argv) {
     struct worker worker = {
         .scratch = -1, .destination = -1, .pages = {.pipe = -1, .socket = -1, .file = -1}};
@@ -339,10 +324,6 @@ int main(int argc, char **argv) {
     program_name = "krg-criu-worker";
     signal(SIGPIPE, SIG_IGN);
     char **command = read_options(argc, argv, &criu, &is_confined);
-    if (criu.dump_launcher != NULL) {
-        continue_in_domain(&criu);
-        create_freezer_substitute();
-    }
     if (is_confined) confine(&worker, &criu);
     start_worker(&worker, &criu, command);
     if (!criu.is_root) start_yama_helper(FREEZER, criu.user->uid);
@@ -355,7 +336,5 @@ int main(int argc, char **argv) {
     while (!is_confined && waitpid(worker.pid, &status, 0) < 0)
         if (errno != EINTR) die(EXIT_REFUSED, "cannot wait for CRIU: %m");
     waitpid(-1, NULL, WNOHANG); /* the outsider */
-    status = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BY_SIGNAL + WTERMSIG(status);
-    if (criu.dump_launcher != NULL) report_to_original(status);
-    return status;
+    return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BY_SIGNAL + WTERMSIG(status);
 }

@@ -55,7 +55,6 @@ struct options {
     bool queue;            /* wait until a CPU and enough memory are free */
     bool time;             /* print the command's totals */
     uint64_t memory_bytes; /* the argument of --memory, or 0 */
-    bool allow_untrusted;  /* opt in to running on untrusted nodes */
     bool survive;          /* checkpoint periodically, and restart after a node failure */
     bool buffer_output;    /* withhold output until a checkpoint covers the output */
     bool io_uring;         /* allow io_uring: install no seccomp filter */
@@ -135,7 +134,6 @@ static bool parse_option_with_value(char **next, struct options *options) {
 /* Returns the number of arguments consumed, or 0 for an unknown option. */
 static int parse_option(char **next, struct options *options) {
     if (strcmp(*next, "--lock") == 0) options->lock = true;
-    else if (strcmp(*next, "--allow-untrusted") == 0) options->allow_untrusted = true;
     else if (strcmp(*next, "--queue") == 0) options->queue = true;
     else if (strcmp(*next, "--time") == 0) options->time = true;
     else if (strcmp(*next, "--survive") == 0) options->survive = true;
@@ -181,6 +179,9 @@ static void parse_options(char **argv, struct options *options) {
         int consumed = parse_option(next, options);
         if (consumed == 0 && (strncmp(*next, "--checkpoint-", 13) == 0 || strcmp(*next, "--restart") == 0))
             die_of_usage("%s requires --task", *next);
+        if (strcmp(*next, "--allow-untrusted") == 0)
+            die_of_usage(
+                "--allow-untrusted was removed, because all nodes of a cluster trust each other. Drop the option; to keep the command off a node, use --deny NODES");
         if (consumed == 0) die_of_usage("unknown option %s", *next);
         next += consumed;
     }
@@ -279,18 +280,17 @@ static char *join_arguments(void) {
 static RunOptions describe_options(int agent, bool filtered) {
     static char name[64];
     snprintf(name, sizeof name, "%s", basename(*options.command));
-    return *CONTROL(run_options, .pid = getpid(), .connection = agent,
-                    .placement = control_string(options.placement), .node = control_string(options.node),
-                    .allow = control_string(options.allow), .deny = control_string(options.deny),
-                    .locked = options.lock, .filtered = filtered, .survive = options.survive,
-                    .hold_output = options.buffer_output, .allow_untrusted = options.allow_untrusted,
-                    .queued_command = options.queue ? control_string(name) : NULL,
-                    .has_memory_bytes = options.queue, .memory_bytes = options.memory_bytes, .command = name,
-                    .arguments = join_arguments(), .has_wait_ms = true,
-                    .wait_ms = (uint32_t)(now_ms() - start_ms), .has_is_timed = true,
-                    .is_timed = options.time, .node_files = strcmp(options.files, "node") == 0,
-                    .labels = options.labels[0] != '\0' ? options.labels : NULL, .has_gpus = options.has_gpus,
-                    .gpus = options.gpus, .node_network = strcmp(options.network, "node") == 0);
+    return *CONTROL(
+        run_options, .pid = getpid(), .connection = agent, .placement = control_string(options.placement),
+        .node = control_string(options.node), .allow = control_string(options.allow),
+        .deny = control_string(options.deny), .locked = options.lock, .filtered = filtered,
+        .survive = options.survive, .hold_output = options.buffer_output,
+        .queued_command = options.queue ? control_string(name) : NULL, .has_memory_bytes = options.queue,
+        .memory_bytes = options.memory_bytes, .command = name, .arguments = join_arguments(),
+        .has_wait_ms = true, .wait_ms = (uint32_t)(now_ms() - start_ms), .has_is_timed = true,
+        .is_timed = options.time, .node_files = strcmp(options.files, "node") == 0,
+        .labels = options.labels[0] != '\0' ? options.labels : NULL, .has_gpus = options.has_gpus,
+        .gpus = options.gpus, .node_network = strcmp(options.network, "node") == 0);
 }
 
 /*

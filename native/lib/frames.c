@@ -5,8 +5,6 @@
  */
 #include "lib/frames.h"
 
-#include "lib/sendmsg-flags.h"
-
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -43,7 +41,7 @@ void connection_close(struct connection *connection) {
  */
 static size_t send_direct(const struct connection *connection, struct iovec *pieces) {
     struct msghdr message = {.msg_iov = pieces, .msg_iovlen = PIECES};
-    ssize_t sent = sendmsg(connection->fd, &message, SENDMSG_FLAGS);
+    ssize_t sent = sendmsg(connection->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
     return sent > 0 ? (size_t)sent : 0;
 }
 

@@ -1,8 +1,6 @@
 /* Sends and receives fixed-size messages with an attached descriptor (SCM_RIGHTS) between krg's processes. */
 #include "lib/passed-descriptor.h"
 
-#include "lib/sendmsg-flags.h"
-
 #include <errno.h>
 #include <poll.h>
 #include <stdbool.h>
@@ -43,7 +41,7 @@ int send_with_fd(int socket, const void *message, size_t size, int fd) {
         msg.msg_controllen = sizeof control;
     }
     ssize_t count;
-    do count = sendmsg(socket, &msg, SENDMSG_FLAGS);
+    do count = sendmsg(socket, &msg, MSG_DONTWAIT | MSG_NOSIGNAL);
     while (count < 0 && wait_to_retry(socket, POLLOUT));
     return count == (ssize_t)size ? 0 : -1;
 }

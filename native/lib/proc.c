@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 long read_proc(pid_t pid, const char *file, char *text, size_t size) {
     char path[64];
@@ -49,4 +50,10 @@ int descriptor_flags(pid_t pid, int fd) {
     snprintf(file, sizeof file, "fdinfo/%d", fd);
     const char *line = read_proc(pid, file, text, sizeof text) <= 0 ? NULL : strstr(text, "flags:");
     return line == NULL ? 0 : (int)strtol(line + strlen("flags:"), NULL, 8);
+}
+
+ssize_t read_proc_link(int directory, const char *name, char *path, size_t size) {
+    const ssize_t length = readlinkat(directory, name, path, size - 1);
+    if (length >= 0) path[length] = '\0';
+    return length;
 }

@@ -36,3 +36,6 @@ bool is_signal_pending(pid_t pid, int signal_number);
 
 /* Returns the open(2) flags of the process's descriptor `fd`, or 0 if the descriptor is not open. */
 int descriptor_flags(pid_t pid, int fd);
+
+/* Like readlinkat(2), but ends `path` with a null byte. Returns the length of `path`, or -1 with errno. */
+ssize_t read_proc_link(int directory, const char *name, char *path, size_t size);

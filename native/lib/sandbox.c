@@ -59,11 +59,6 @@ bool enter_sandbox(const char *holder) {
     return ok || fail("cannot enter the sandbox: %s", strerror(errno));
 }
 
-bool enter_sandbox_ipc(const char *holder) {
-    int fd = open_holder_file(holder, "ns/ipc", O_RDONLY);
-    return fd >= 0 && setns(fd, CLONE_NEWIPC) == 0 && close(fd) == 0;
-}
-
 bool enter_mapped_sandbox(const char *holder) {
     int fd = open_holder_file(holder, "ns/user", O_RDONLY);
     if (fd < 0) return fail("cannot enter the sandbox: %s", strerror(errno));

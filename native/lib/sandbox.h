@@ -35,12 +35,6 @@ bool open_sandbox_namespaces(const char *holder, int namespace_fds[SANDBOX_NS_CO
 bool enter_sandbox(const char *holder);
 
 /*
- * Enters only the sandbox's System V IPC namespace, which is the node's unless the sandbox confines a tainted
- * tree. Returns false with errno.
- */
-bool enter_sandbox_ipc(const char *holder);
-
-/*
  * Like enter_sandbox(), for a mapped user: also enters the user namespace. The caller then has every
  * capability in the user namespace, and must drop them.
  */

@@ -42,10 +42,6 @@ bool install_seccomp_filter(void) {
     return !are_syscalls_blocked() && install(KRGRUN_FILTER, sizeof KRGRUN_FILTER);
 }
 
-bool install_confinement_filter(void) {
-    return install(CONFINEMENT_FILTER, sizeof CONFINEMENT_FILTER);
-}
-
 bool has_only_krgrun_filter(pid_t pid, long skipped) {
     struct sock_filter found[BPF_MAXINSNS];
     return ptrace(PTRACE_SECCOMP_GET_FILTER, pid, skipped, found) == sizeof KRGRUN_FILTER / sizeof *found &&

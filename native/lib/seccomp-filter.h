@@ -14,13 +14,6 @@
 bool install_seccomp_filter(void);
 
 /*
- * Installs one filter that blocks the same calls, and also the calls for the kernel's keyrings, which no
- * namespace of a sandbox separates from the user's other processes. Likewise blocks unusual address families,
- * and changes of resource limits by PID. Requires root. Returns false with errno.
- */
-bool install_confinement_filter(void);
-
-/*
  * Returns whether this process has inherited the filter. The check does not identify the filter exactly,
  * which is safe because any other filter prevents a remote launch anyway.
  */

@@ -3,8 +3,6 @@
  */
 #include "lib/short-transfers.h"
 
-#include "lib/confined-root.h"
-
 #include "lib/call-stub.h"
 #include "lib/proc.h"
 
@@ -25,9 +23,8 @@ enum {
 };
 
 static bool is_endless_device(const char *descriptor_path) {
-    char target[sizeof CONFINED_ROOT + 16] = "";
-    readlink(descriptor_path, target, sizeof target - 1);
-    const char *link = without_confined_root(target);
+    char link[16] = "";
+    readlink(descriptor_path, link, sizeof link - 1);
     return strcmp(link, "/dev/zero") == 0 || strcmp(link, "/dev/urandom") == 0 ||
            strcmp(link, "/dev/random") == 0;
 }

@@ -348,7 +348,7 @@ static unsigned long executable_code; /* the argument of is_executable_code() */
 /*
  * File-backed code is the preferred place for a patch, because a concurrent transfer of the process's private
  * memory never reads those pages. Only the executed file qualifies, which the kernel keeps from being
- * written. A user or an untrusted node with write access to a library can discard a patch by truncating the
+ * written. A user with write access to a library can discard a patch by truncating the
  * library, and then supply other code.
  */
 static bool is_executable_code(const struct mapping *mapping) {

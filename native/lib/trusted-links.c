@@ -1,8 +1,7 @@
 /*
  * A restore and a remote exec reopen a process's files by their paths. Another user who may write to a
  * directory in such a path could insert a symbolic link in the meantime, and so redirect the process's reads
- * and writes to any file that the process may open. An untrusted node can do the same in an exported
- * directory, and its links belong to the process's own user.
+ * and writes to any file that the process may open.
  *
  * The paths come from the kernel, and so contained no links. Root's links are still followed, because the
  * nodes may arrange their directories differently. So are the kernel's links in /proc/self, which CRIU uses.

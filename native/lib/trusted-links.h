@@ -1,4 +1,4 @@
-/* Opens a path without following a symbolic link that a user or an untrusted node may have planted. */
+/* Opens a path without following a symbolic link that another user may have planted. */
 #pragma once
 
 /**

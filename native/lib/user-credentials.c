@@ -4,7 +4,6 @@
  */
 #include "lib/user-credentials.h"
 
-#include "lib/confine-guest.h"
 #include "lib/criu-guard.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
@@ -263,11 +262,8 @@ static bool export_user_namespace(const char *holder) {
 static bool export_sandbox(const struct criu_context *criu) {
     const char *holder = criu->sandbox_holder;
     int namespace_fds[SANDBOX_NS_COUNT];
-    if (criu->is_confined && setenv("KRG_CONFINED", "1", 1) != 0) return false;
-    /* The launcher is in the IPC namespace already, and a confined sandbox has no user namespace. */
-    if (criu->namespace_fds != NULL) return export_sandbox_fds(criu->namespace_fds);
-    return enter_sandbox_ipc(holder) && open_sandbox_namespaces(holder, namespace_fds) &&
-           export_sandbox_fds(namespace_fds) && export_user_namespace(holder);
+    return open_sandbox_namespaces(holder, namespace_fds) && export_sandbox_fds(namespace_fds) &&
+           export_user_namespace(holder);
 }
 
 void join_time_namespace(const struct criu_context *criu) {
@@ -334,25 +330,19 @@ static const char *prepare_user(const struct criu_context *criu) {
         return "cannot set the login UID";
     set_limits(restore);
     setpriority(PRIO_PROCESS, 0, 0); /* an unprivileged CRIU cannot lower the nice value */
-    if (criu->is_confined) return install_confinement_filter() ? NULL : "cannot install the seccomp filter";
     if (restore != NULL && restore->has_filter) install_seccomp_filter();
     return NULL;
 }
 
-const char *enter_criu_namespaces(const struct criu_context *criu) {
+static const char *enter_criu_namespaces(const struct criu_context *criu) {
     if (criu->images_dir == NULL || chdir(criu->images_dir) != 0)
         return "cannot change to the image directory";
-    if (criu->is_confined && (criu->user == NULL || criu->sandbox_holder == NULL))
-        return "a confined process needs a user and a sandbox";
-    /* The scratch directory of a dump is a detached mount already. */
-    if (criu->is_confined && criu->namespace_fds == NULL && !detach_working_directory())
-        return "cannot isolate the image directory";
     if (criu->sandbox_holder != NULL && !export_sandbox(criu)) return "cannot find the sandbox";
     join_time_namespace(criu); /* only now, because the holder's start time differs in there */
     return NULL;
 }
 
-const char *become_criu_owner(const struct criu_context *criu) {
+static const char *become_criu_owner(const struct criu_context *criu) {
     if (criu->is_root) return NULL;
     if (criu->user == NULL) return "invalid user credentials";
     const char *problem = prepare_user(criu);

@@ -54,9 +54,6 @@ struct criu_context {
     const char *images_dir;              /* the images directory, which the user cannot reach by path */
     const char *clocks_of;               /* for a dump: the PID for join_time_namespace(), or NULL */
     const char *sandbox_holder;          /* identifies the program's sandbox (lib/sandbox.h), or NULL */
-    bool is_confined; /* the program is tainted (lib/confine-guest.h); requires `user` and `sandbox_holder` */
-    const char *dump_launcher; /* the address of lib/dump-launcher.h; required if `is_confined` */
-    const int *namespace_fds;  /* for the dump of a tainted tree: the result of attach_to_original() */
 };
 
 /*
@@ -92,7 +89,3 @@ bool open_criu_log(const struct criu_context *criu, int ends[2]);
  * description of the failed step, with errno set if a system call failed.
  */
 const char *enter_criu_context(const struct criu_context *criu);
-
-/* The two halves of enter_criu_context(). A tainted tree's restore enters its Landlock domain in between. */
-const char *enter_criu_namespaces(const struct criu_context *criu);
-const char *become_criu_owner(const struct criu_context *criu);

@@ -95,7 +95,7 @@ void exit_when_drained(bool (*is_delivering)(void)) {
     shutdown_ms = now_ms();
     exit_deadline_ms = shutdown_ms + LINGER_MS;
     postpones_exit = is_delivering;
-    if (is_delivering != NULL) is_delivering();
+    is_delivering();
 }
 
 /* The exit resets the connections whose output is incomplete; see set_reset_on_close(). */
@@ -104,7 +104,7 @@ static void exit_if_due(void) {
     if (newest_flow() == NULL) exit(0);
     long long now = now_ms();
     if (now <= exit_deadline_ms) return;
-    if (postpones_exit == NULL || now - shutdown_ms > MAX_LINGER_MS || !postpones_exit()) exit(0);
+    if (now - shutdown_ms > MAX_LINGER_MS || !postpones_exit()) exit(0);
     exit_deadline_ms = now + LINGER_MS;
 }
 

@@ -35,7 +35,7 @@ void schedule_tick_now(void);
 /*
  * Starts a graceful shutdown: the process exits when all proxied connections have finished, or after 60 s.
  * `is_delivering` is called now and at each deadline, and returns true to postpone the deadline by another
- * 60 s, up to an hour in total. Pass NULL for a fixed deadline.
+ * 60 s, up to an hour in total.
  */
 void exit_when_drained(bool (*is_delivering)(void));
 

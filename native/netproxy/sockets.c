@@ -6,6 +6,7 @@
 
 #include "lib/sock-diag.h"
 
+#include <errno.h>
 #include <linux/errqueue.h>
 #include <netinet/tcp.h>
 
@@ -144,4 +145,25 @@ struct inet_diag_req_v2 connection_request(const struct endpoints *endpoints) {
     memcpy(request.id.idiag_src, endpoints->local.bytes, sizeof request.id.idiag_src);
     memcpy(request.id.idiag_dst, endpoints->remote.bytes, sizeof request.id.idiag_dst);
     return request;
+}
+
+int connect_to_address(int fd, const struct address *remote) {
+    union socket_address address;
+    const socklen_t length = to_sockaddr(remote, &address);
+    return connect(fd, &address.any, length) < 0 ? errno : 0;
+}
+
+static int send_once(int fd, const struct address *remote, const void *bytes, size_t size) {
+    union socket_address address;
+    const socklen_t length = to_sockaddr(remote, &address);
+    return sendto(fd, bytes, size, MSG_DONTWAIT | MSG_NOSIGNAL, &address.any, length) < 0 ? errno : 0;
+}
+
+int send_to_address(int fd, const struct address *remote, const void *bytes, size_t size) {
+    const int error = send_once(fd, remote, bytes, size);
+    /*
+     * With IP_RECVERR, the ICMP error of an earlier datagram fails the next send to any destination. That
+     * failure clears the pending error, which stays in the error queue with the right address.
+     */
+    return error == 0 || error == EAGAIN ? error : send_once(fd, remote, bytes, size);
 }

@@ -100,3 +100,9 @@ size_t list_ports(int diag_fd, uint8_t protocol, socket_filter *is_excluded, str
 
 /* Returns the sock_diag(7) request that finds the TCP socket with these addresses. */
 struct inet_diag_req_v2 connection_request(const struct endpoints *endpoints);
+
+/* Connects a non-blocking socket. Returns 0 or an errno. */
+int connect_to_address(int fd, const struct address *remote);
+
+/* Sends a datagram without blocking. Returns 0 or an errno. */
+int send_to_address(int fd, const struct address *remote, const void *bytes, size_t size);

@@ -1,7 +1,6 @@
 /* The system call allowlists of the processes of krg-netproxy. See syscalls.h. */
 #include "netproxy/syscalls.h"
 
-#include "lib/sendmsg-flags.h"
 #include "lib/syscall-filter.h"
 
 #include <fcntl.h>
@@ -35,34 +34,11 @@
 #define ALLOW_ANY_DESTINATION                                                                                  \
     ALLOW_INET_SOCKETS, ALLOW(connect), ALLOW(sendto), ALLOW(sendmsg), ALLOW_IF(setsockopt, 1, SOL_SOCKET)
 
-#define ALLOW_HOME_ENDPOINT                                                                                    \
-    ALLOW_RELAYING, ALLOW(timerfd_create), ALLOW(timerfd_settime),                                             \
-    ALLOW_IF_BOTH(socket, 0, AF_NETLINK, 2, NETLINK_SOCK_DIAG)
-
 #define ALLOW_PROTOCOL(family, protocol) ALLOW_IF_BOTH(socket, 0, family, 2, protocol)
-#define ALLOW_OPTION(level, name) ALLOW_IF_BOTH(setsockopt, 1, level, 2, name)
-
-/*
- * No call can name a destination; see home/broker.h. No option can reroute a socket, as SO_BINDTODEVICE and
- * IP_OPTIONS do.
- */
-static const struct syscall_rule RESTRICTED_HOME_RULES[] = {
-    ALLOW_HOME_ENDPOINT, ALLOW_IF(sendto, 5, 0), ALLOW_IF(sendmsg, 2, SENDMSG_FLAGS),
-    ALLOW_PROTOCOL(AF_INET, IPPROTO_TCP), ALLOW_PROTOCOL(AF_INET6, IPPROTO_TCP),
-    ALLOW_PROTOCOL(AF_INET, IPPROTO_UDP), ALLOW_PROTOCOL(AF_INET6, IPPROTO_UDP),
-    ALLOW_PROTOCOL(AF_INET, IPPROTO_ICMP), ALLOW_PROTOCOL(AF_INET6, IPPROTO_ICMPV6),
-    ALLOW_OPTION(SOL_SOCKET, SO_LINGER), ALLOW_OPTION(SOL_SOCKET, SO_RCVLOWAT),
-    ALLOW_OPTION(SOL_SOCKET, SO_KEEPALIVE), ALLOW_OPTION(SOL_SOCKET, SO_BROADCAST),
-    ALLOW_OPTION(SOL_SOCKET, SO_OOBINLINE),
-    ALLOW_OPTION(IPPROTO_IP, IP_PKTINFO), ALLOW_OPTION(IPPROTO_IP, IP_RECVERR),
-    ALLOW_OPTION(IPPROTO_IPV6, IPV6_RECVPKTINFO), ALLOW_OPTION(IPPROTO_IPV6, IPV6_RECVERR),
-    ALLOW_OPTION(IPPROTO_IPV6, IPV6_V6ONLY),
-};
-
-static const struct syscall_rule BROKER_RULES[] = {ALLOW(recvmsg), ALLOW(recvfrom), ALLOW(sendto), ALLOW(connect)};
 
 static const struct syscall_rule HOME_RULES[] = {
-    ALLOW_HOME_ENDPOINT, ALLOW_ANY_DESTINATION, ALLOW(listen),
+    ALLOW_RELAYING, ALLOW_ANY_DESTINATION, ALLOW(listen), ALLOW(timerfd_create), ALLOW(timerfd_settime),
+    ALLOW_PROTOCOL(AF_NETLINK, NETLINK_SOCK_DIAG),
     ALLOW_IF(setsockopt, 1, IPPROTO_IP), ALLOW_IF(setsockopt, 1, IPPROTO_IPV6),
     /* The services in /run. */
     ALLOW_IF(socket, 0, AF_UNIX), ALLOW_IF_MASKED(openat, 2, O_PATH, O_PATH), ALLOW(newfstatat), ALLOW(access),
@@ -90,12 +66,8 @@ static const struct syscall_rule PORT_HOLDER_RULES[] = {
 };
 /* clang-format on */
 
-bool allow_home_syscalls(bool is_restricted) {
-    return is_restricted ? ALLOW_ONLY_SYSCALLS(RESTRICTED_HOME_RULES) : ALLOW_ONLY_SYSCALLS(HOME_RULES);
-}
-
-bool allow_broker_syscalls(void) {
-    return ALLOW_ONLY_SYSCALLS(BROKER_RULES);
+bool allow_home_syscalls(void) {
+    return ALLOW_ONLY_SYSCALLS(HOME_RULES);
 }
 
 bool allow_remote_syscalls(void) {

@@ -51,7 +51,7 @@ struct store {
     int file; /* most recently written file; -1: none */
     char name[MAX_NAME_BYTES];
     bool complete; /* all images have arrived */
-    /* limit for images that are only stored, whose sender may be untrusted; 0: unlimited */
+    /* limit for images that are only stored; 0: unlimited */
     uint64_t quota_bytes;
     uint64_t used_bytes;
 };

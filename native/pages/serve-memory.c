@@ -17,7 +17,7 @@
 
 enum { ENTRIES = 512 };
 
-/* Limits on what the target, which may be untrusted, can make this process store. A range takes 24 bytes. */
+/* Limits on what the target can make this process store. A range takes 24 bytes. */
 enum { MAX_UNOPENED_PROCESSES = 4096, MAX_REQUESTED_RANGES = 1 << 20 };
 static const uint64_t ADDRESS_LIMIT = 1ULL << 56; /* the end of user space with five-level paging */
 

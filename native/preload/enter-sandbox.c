@@ -6,8 +6,6 @@
  * obtain. CRIU therefore enters the sandbox only in its first recv(), when it is fully loaded and waiting for
  * its RPC request. It then drops the capabilities that were needed to enter, and only then gets its socket.
  */
-#include "lib/confined-root.h"
-#include "lib/exempt-mounts.h"
 #include "preload/no-libc.h"
 #include "preload/tcp-scan.h"
 
@@ -72,21 +70,7 @@ static bool enter_user_namespace(const char *number) {
            preload_syscall(SYS_close, fd, 0, 0, 0) == 0;
 }
 
-/*
- * Changes to the root directory of a tainted tree (lib/confined-root.h). A sandbox from before an upgrade of
- * krg may lack that directory. The lookup asks no file server, which could otherwise fake such a sandbox.
- */
-static bool enter_confined_root(void) {
-    const long arguments[6] = {(long)".", [5] = MOUNT_EXEMPTION};
-    if (preload_getenv("KRG_CONFINED=") == NULL) return true;
-    const long root = preload_syscall(SYS_open, (long)CONFINED_ROOT, O_PATH, 0, 0);
-    return root == -ENOENT ||
-           (preload_syscall(SYS_fchdir, root, 0, 0, 0) == 0 && preload_syscall6(SYS_chroot, arguments) == 0 &&
-            preload_syscall(SYS_close, root, 0, 0, 0) == 0);
-}
-
 static bool enter_sandbox(const char *fd_list) {
-    /* The seccomp filter of a tainted tree demands the types. */
     static const int TYPES[NAMESPACE_COUNT] = {CLONE_NEWNET, CLONE_NEWUTS, CLONE_NEWNS};
     long numbers[FD_COUNT];
     const char *user_namespace = preload_getenv("KRG_USER_NAMESPACE=");
@@ -94,7 +78,7 @@ static bool enter_sandbox(const char *fd_list) {
     read_numbers(fd_list, numbers, FD_COUNT);
     for (int i = 0; i < NAMESPACE_COUNT; i++)
         ok = ok && preload_syscall(SYS_setns, numbers[i], TYPES[i], 0, 0) == 0;
-    ok = ok && enter_confined_root() && preload_syscall(SYS_fchdir, numbers[IMAGES_INDEX], 0, 0, 0) == 0 &&
+    ok = ok && preload_syscall(SYS_fchdir, numbers[IMAGES_INDEX], 0, 0, 0) == 0 &&
          enter_user_namespace(user_namespace) && drop_setns_capabilities();
     /* Entering a user namespace has made CRIU non-dumpable, and so unable to read its own files in /proc. */
     if (ok && user_namespace != NULL) ok = preload_syscall(SYS_prctl, PR_SET_DUMPABLE, 1, 0, 0) == 0;

@@ -59,7 +59,7 @@ static bool is_confinement_supported(void) {
     return true;
 }
 
-/* The list may come from an untrusted node. */
+/* The list comes from an image, which the user's process can influence. */
 static bool is_known_option(unsigned long option) {
     return option == PR_SET_TIMERSLACK || option == PR_SET_SPECULATION_CTRL || option == PR_SET_MDWE ||
            option == PR_SET_MEMORY_MERGE;

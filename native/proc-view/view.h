@@ -25,7 +25,7 @@ extern const char LIVE_VIEW[];
  */
 int enter_empty_view(int *real_proc);
 
-/* Mounts the real /proc inside the snapshot. Call after the decoder has exited, which must not reach it. */
+/* Mounts the real /proc inside the snapshot. Call after write_snapshot(), whose links must not reach it. */
 void attach_real_proc(int real_proc);
 
 /*
@@ -41,11 +41,11 @@ void enter_live_view(int local);
 void mount_cpu_directories(void);
 
 /*
- * decoder.c: decodes a view in a confined child process. Both functions warn about unresponsive nodes. On
+ * snapshot.c: decodes a view. Both functions warn about unresponsive nodes. On
  * failure, they print an error and exit.
  */
 
-/* The agent's response, which contains data from other nodes. */
+/* The agent's response. */
 struct encoded_view {
     const unsigned char *bytes;
     size_t size;

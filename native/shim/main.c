@@ -264,9 +264,6 @@ int main(int argc, char **argv) {
                                          (int32_t)parent_pid, (uint32_t)uid};
     shim.stand_ins = (struct stand_in_spec){argv[0], argc >= 7 ? argv[6] : NULL, (pid_t)session_id,
                                             has_leader_exited != 0};
-    static char dump_launcher[64]; /* must match agent/migration/trees/tree-sandbox.ts */
-    snprintf(dump_launcher, sizeof dump_launcher, "krg-dump-launch.%ld.%ld", pid, generation);
-    shim.plan.criu.dump_launcher = dump_launcher;
     int listener = start_daemon(&request, &shim.stand_ins);
     open_child_signalfd(&shim);
     monitor_prepare(&shim);

@@ -19,7 +19,7 @@ bool prepare_split(void);
 /*
  * Splits the shim, and returns only in the relay. Call when CRIU or the launched process has been started,
  * because children would inherit the monitor's restrictions. Returns false after fail(); the caller may then
- * still be privileged, and must not parse untrusted input.
+ * still be privileged, and must not parse frames or CRIU's output.
  */
 bool split_shim(struct shim *shim);
 

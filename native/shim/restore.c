@@ -10,7 +10,6 @@
 
 #include "lib/cgroup-files.h"
 #include "lib/criu-worker.h"
-#include "lib/dump-launcher.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/notify-filter.h"
@@ -202,16 +201,6 @@ static const char *become_guest(const struct plan *plan) {
     return NULL;
 }
 
-/* The launcher must inherit the namespaces, but neither the guest's cgroup nor its filters. */
-static const char *become_tainted_guest(const struct plan *plan, pid_t shim) {
-    const struct criu_context *criu = &plan->criu;
-    const char *problem = enter_criu_namespaces(criu);
-    if (problem == NULL)
-        problem = enter_domain_with_launcher(criu->dump_launcher, criu->sandbox_holder, shim);
-    if (problem == NULL) problem = become_guest(plan);
-    return problem != NULL ? problem : become_criu_owner(criu);
-}
-
 static const char *prepare_criu(const struct plan *plan, const struct ends *ends,
                                 const struct internal_ptys *ptys, pid_t shim, int log) {
     setpgid(0, leader_group()); /* the guest inherits the group, unless its root leads one */
@@ -219,7 +208,7 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     umask(022);
     if (!open_streams(ends, log)) return "cannot open the log";
     const char *problem = guard_user_restore(&plan->criu, -1);
-    if (problem == NULL && !plan->criu.is_confined) problem = become_guest(plan);
+    if (problem == NULL) problem = become_guest(plan);
     if (problem != NULL) return problem;
     pid_t holder = ptys->holder > 0 ? ptys->holder : shim;
     if (!internal_ptys_export(ptys, plan, holder, ends->pty.channel == NULL ? -1 : ends->pty.channel->io.fd))
@@ -228,7 +217,6 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     keep_guest_ends(ends);
     reset_signals();
     if (plan->criu.user != NULL) grant_to_user_criu(plan, ends);
-    if (plan->criu.is_confined) return become_tainted_guest(plan, shim);
     if (plan->criu.user == NULL && plan->criu.sandbox_holder == NULL) return NULL;
     return enter_criu_context(&plan->criu);
 }

@@ -17,7 +17,7 @@
 #include <stddef.h>
 #include <time.h>
 
-/* Bounds the memory for decoding a HELLO from an untrusted node. No entry of a HELLO needs 24 bytes. */
+/* Bounds the memory for decoding a HELLO. No entry of a HELLO needs 24 bytes. */
 enum { MAX_HELLO_BYTES = (MAX_SIGNAL_COUNTS + MAX_CHANNELS) * 24 };
 
 enum { LINES_MAX_BYTES = 65536 };

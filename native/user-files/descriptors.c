@@ -6,10 +6,10 @@
  * Root may reopen a listed file for the user. Every read therefore goes through the /proc directory of a
  * verified process (lib/process-handle.h), and never through a PID.
  */
-#include "lib/confined-root.h"
 #include "lib/errors.h"
 #include "lib/homefs-path.h"
 #include "lib/linux-calls.h"
+#include "lib/proc.h"
 #include "lib/process-handle.h"
 #include "lib/root-opened-file.h"
 #include "user-files/user-files.h"

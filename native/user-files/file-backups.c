@@ -6,7 +6,6 @@
  */
 #include "lib/errors.h"
 #include "lib/truncate-file.h"
-#include "lib/untrusted-space.h"
 #include "user-files/user-files.h"
 
 #include <errno.h>
@@ -178,15 +177,6 @@ void snapshot_files(const SizedFiles *request) {
             die(EXIT_REFUSED, "another process is writing to %s", sources[i].path);
 }
 
-static bool has_untrusted_space_at(const char *path, uint64_t size) {
-    char copy[PATH_MAX];
-    snprintf(copy, sizeof copy, "%s", path);
-    const int directory = open(dirname(copy), O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const bool has_space = directory >= 0 && has_untrusted_space(directory, size);
-    if (directory >= 0) close(directory);
-    return has_space;
-}
-
 void recreate_files(const FileRecreation *request) {
     int copies[MAX_FILES];
     open_copies(request->batch, request->n_files, O_RDONLY, copies);
@@ -201,8 +191,6 @@ void recreate_files(const FileRecreation *request) {
         const mode_t mode = wanted->mode & 0777;
         if (copies[i] < 0 || fstat(copies[i], &backup_stat) != 0 ||
             (uint64_t)backup_stat.st_size < wanted->size_bytes)
-            continue;
-        if (request->is_tainted && !has_untrusted_space_at(wanted->path, (uint64_t)backup_stat.st_size))
             continue;
         int file = open_expected_file(wanted->path, O_WRONLY | O_CREAT | O_EXCL, mode & S_IRWXU,
                                       &created_stat); /* never overwrites an existing file */

@@ -3,9 +3,9 @@
  * that the kernel checks the permissions. Lookups use O_PATH. Only regular files are ever opened for reading,
  * and only to read their first bytes.
  */
-#include "lib/confined-root.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
+#include "lib/proc.h"
 #include "lib/root-opened-file.h"
 #include "user-files/user-files.h"
 

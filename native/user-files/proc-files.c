@@ -4,8 +4,8 @@
  * the memory can hold the memory lock indefinitely and block the reader. A reader of fd or fdinfo can block
  * too, in the last close of a file that the process has just closed.
  */
-#include "lib/confined-root.h"
 #include "lib/mappings.h"
+#include "lib/proc.h"
 #include "user-files/user-files.h"
 
 #include <dirent.h>

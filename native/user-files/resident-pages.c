@@ -2,7 +2,6 @@
  * The `resident` query of krg-user-files. Lists the ranges of mapped files that processes have in memory, so
  * that the target of a migration can prefetch those ranges (prefetch.c).
  */
-#include "lib/confined-root.h"
 #include "user-files/user-files.h"
 
 #include <fcntl.h>
@@ -86,7 +85,7 @@ static void scan_process(const ExpectedProcess *expected) {
          * prefetched page could go stale.
          */
         if (mode[3] != 's' && inode != 0 && line[path_offset] == '/')
-            scan_pages(pagemap, without_confined_root(line + path_offset), from, to, offset);
+            scan_pages(pagemap, line + path_offset, from, to, offset);
     }
     if (maps != NULL) fclose(maps);
     if (pagemap >= 0) close(pagemap);

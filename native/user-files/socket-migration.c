@@ -133,11 +133,6 @@ static void await_reply(int proxy, const char *subject) {
         die(EXIT_REFUSED,
             "cannot hand over %s: still connecting, disconnected, or connected to another process on this node",
             subject);
-    if (error == EACCES)
-        die(EXIT_REFUSED,
-            "cannot hand over %s: an untrusted node gets no connection to the home node, its containers or a "
-            "metadata service, and no port; close the socket or choose a trusted node",
-            subject);
     die(EXIT_REFUSED, "cannot hand over %s: %m", subject);
 }
 

@@ -4,8 +4,8 @@
  * needs them for the dump.
  */
 #include "lib/clock.h"
-#include "lib/confined-root.h"
 #include "lib/homefs-path.h"
+#include "lib/proc.h"
 #include "lib/process-handle.h"
 #include "lib/read-line.h"
 #include "lib/text-files.h"

@@ -113,22 +113,6 @@ describe('a forged process list', () => {
       cat /run/forged-proc/{140000/stat,${HONEST_PID}/comm}; ls /run/forged-proc/nodes/n2; umount /run/forged-proc`);
     expect(stdout).toBe('honest\nmeminfo\n');
   });
-
-  test("is decoded without privileges, even for root's krgpgrep", async () => {
-    forge(Array.from({ length: 5000 }, (_, index) => rowOf(150_000 + index)));
-    // The decoder is short-lived, so sample its status until the filter is in place.
-    const sample = `krgpgrep nothing & tool=$!
-      while [ -e /proc/$tool ]; do
-        read -r child _ </proc/$tool/task/$tool/children
-        [ -n "$child" ] && read -rd '' status </proc/$child/status
-        [[ $status == *Seccomp:?2* ]] && echo "$status" && break
-      done; wait`;
-    const { stdout } = await eventually(
-      () => withForger(sample),
-      (result) => result.stdout !== '',
-    );
-    expectConfined(stdout, UID.clusterProc);
-  });
 });
 
 // The faulting process can hold a kernel lock that the agent needs.

@@ -1,5 +1,5 @@
 // Tests that the short-lived C helpers drop their capabilities and install a system call allowlist before they
-// act on untrusted input, and that the allowlists suffice. The evidence is the output of strace(1). Also tests
+// act on a user's input, and that the allowlists suffice. The evidence is the output of strace(1). Also tests
 // the deny list that krgrun installs.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -157,19 +157,15 @@ test('krg-listener is confined before it accepts a connection', async () => {
   }
 });
 
-test("krgrun's filter and the filter for tainted processes deny exactly their calls in each ABI", () => {
+test("krgrun's filter denies exactly its calls in each ABI", () => {
   const program = join(directory, 'denied-calls');
   const sources = [join(__dirname, '../fixtures/denied-calls.c'), '-I', NATIVE_DIRECTORY];
   execFileSync('gcc', ['-o', program, ...sources]);
   const common = '425 426 427 444 445 446';
-  const confined = '425 426 427 430 444 445 446 457 458 470';
   expect(execFileSync(program, { encoding: 'utf8' }).trim().split('\n')).toEqual([
-    ...[`x86-64 ${common}`, `x32 ${common}`, `i386 ${common}`],
-    ...[
-      `x86-64 103 248 249 250 304 308 ${confined}`,
-      `x32 ${[...Array(1024).keys()].join(' ')}`,
-      `i386 103 286 287 288 342 346 ${confined}`,
-    ],
+    `x86-64 ${common}`,
+    `x32 ${common}`,
+    `i386 ${common}`,
   ]);
 });
 

@@ -2,7 +2,7 @@
 #pragma once
 #include <stdbool.h>
 
-/* Call before the system calls are restricted. Returns false after fail(). */
+/* Call before the allowlist is installed. Returns false after fail(). */
 bool init_addresses(void);
 
 /* Sends MESSAGE_ADDRESSES and MESSAGE_ROUTES if they have changed, or in any case for a new link. */

@@ -5,8 +5,6 @@
  */
 #include "netproxy/home/connect.h"
 
-#include "netproxy/home/address-filter.h"
-#include "netproxy/home/broker.h"
 #include "netproxy/home/flow-pairs.h"
 #include "netproxy/home/port-conflicts.h"
 #include "netproxy/home/ports.h"
@@ -69,8 +67,7 @@ static void await_connection(struct flow *flow, int epoll_fd) {
 void connect_flow(struct flow *flow, int epoll_fd) {
     int error = EADDRNOTAVAIL;
     if (is_misdirected(IPPROTO_TCP, &flow->endpoints.remote)) return finish_connect(flow, ECONNREFUSED);
-    /* A restricted sandbox chooses neither its source address nor its source port. */
-    for (int keeps_port = !is_network_restricted(); keeps_port >= 0 && error == EADDRNOTAVAIL; keeps_port--) {
+    for (int keeps_port = 1; keeps_port >= 0 && error == EADDRNOTAVAIL; keeps_port--) {
         if (flow->socket >= 0) close(flow->socket);
         flow->socket = open_socket(flow, keeps_port);
         error = flow->socket < 0 ? errno : connect_to_address(flow->socket, &flow->endpoints.remote);

@@ -12,9 +12,7 @@
 #include "lib/errors.h"
 #include "lib/privileges.h"
 #include "netproxy/event-loop.h"
-#include "netproxy/home/address-filter.h"
 #include "netproxy/home/addresses.h"
-#include "netproxy/home/broker.h"
 #include "netproxy/home/connect.h"
 #include "netproxy/home/file-barrier.h"
 #include "netproxy/home/flow-pairs.h"
@@ -81,8 +79,7 @@ static void handle_shutdown(const struct frame *frame) {
         exit(0);
     }
     free_control(request);
-    /* An untrusted node could feign progress to keep its access to the network. */
-    exit_when_drained(is_network_restricted() ? NULL : have_readers_advanced);
+    exit_when_drained(have_readers_advanced);
 }
 
 static void handle_agent_frame(void *unused, const struct frame *frame) {
@@ -161,7 +158,7 @@ static void handle_connect(uint32_t id, struct reader *reader) {
     struct flow *flow = reader->ok ? accept_flow(id, &endpoints) : NULL;
     if (flow == NULL) return;
     bool is_service = endpoints.remote.family == FAMILY_UNIX;
-    if (is_service && bytes_left(reader) > 0 && !is_network_restricted()) connect_service(flow, reader);
+    if (is_service && bytes_left(reader) > 0) connect_service(flow, reader);
     else if (claim_socket(flow)) return;
     else if (is_service) answer_flow(flow, -1, ECONNREFUSED);
     else connect_flow(flow, epoll_fd);
@@ -251,13 +248,12 @@ static void init_home(void) {
     if (config->file_barrier != NULL) connect_file_barrier(config->file_barrier);
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
     if (!init_addresses()) report_fatal(failure());
-    if (config->filter_addresses && !restrict_network(config->cluster_device)) report_fatal(failure());
-    if (!config->filter_addresses && !init_port_conflicts()) report_fatal(failure());
+    if (config->filter_addresses) report_fatal("restricted network proxies are not supported");
+    if (!init_port_conflicts()) report_fatal(failure());
     /* Keep CAP_NET_BIND_SERVICE for root, whose programs may listen on any port. */
     if (!switch_credentials(&user, user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0))
         report_fatal("cannot switch to the user's credentials");
-    if (config->filter_addresses && !start_broker()) report_fatal(failure());
-    if (!allow_home_syscalls(config->filter_addresses)) report_fatal(failure());
+    if (!allow_home_syscalls()) report_fatal(failure());
     epoll_fd = create_loop(handle_message, handle_agent_frame);
     acceptor_start(&acceptor);
     init_flows(epoll_fd, 1);

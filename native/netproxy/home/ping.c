@@ -5,8 +5,6 @@
 #include "netproxy/home/ping.h"
 
 #include "lib/clock.h"
-#include "netproxy/home/address-filter.h"
-#include "netproxy/home/broker.h"
 #include "netproxy/sockets.h"
 
 #include <errno.h>
@@ -77,8 +75,6 @@ void send_echo(struct reader *reader, int epoll_fd) {
     struct endpoints endpoints;
     read_field(reader, &endpoints, sizeof endpoints);
     if (!reader->ok || bytes_left(reader) < ICMP_BYTES) return;
-    if (is_address_blocked(&endpoints.remote))
-        return send_echo_error(&endpoints, EHOSTUNREACH, reader->pos, bytes_left(reader));
     struct ping_socket *ping = get_ping_socket(&endpoints.local, epoll_fd);
     ping->last_used_ms = now_ms();
     int error =

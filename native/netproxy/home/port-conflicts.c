@@ -4,9 +4,10 @@
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/sock-diag.h"
-#include "netproxy/home/address-filter.h"
+#include "netproxy/home/routes.h"
 #include "netproxy/sockets.h"
 
+#include <linux/netlink.h>
 #include <unistd.h>
 
 /*
@@ -26,11 +27,13 @@ static struct conflict {
 } conflicts[2][UINT16_MAX + 1];
 
 static uint64_t current_list = 1;
-static int diag_fd = -1;
+static int diag_fd = -1, route_socket = -1;
 
 bool init_port_conflicts(void) {
     diag_fd = open_sock_diag();
-    return diag_fd >= 0 ? open_route_socket() : fail("cannot list sockets: %m");
+    if (diag_fd < 0) return fail("cannot list sockets: %m");
+    route_socket = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_ROUTE);
+    return route_socket >= 0 || fail("cannot query the routing table: %m");
 }
 
 static struct conflict *conflict_of(const struct port *port) {
@@ -91,7 +94,8 @@ void record_departed_socket(const struct port *port, uid_t owner) {
 bool is_misdirected(uint8_t protocol, const struct address *destination) {
     const struct port port = {.address = *destination, .protocol = protocol};
     const struct conflict *conflict = conflict_of(&port);
-    if ((conflict->list != current_list && !conflict->is_lost) || !may_be_local_address(destination))
+    if ((conflict->list != current_list && !conflict->is_lost) ||
+        !may_be_local_address(route_socket, destination))
         return false;
     /* A port without a holder is unsafe too, because another user can take the port after this check. */
     const struct holders holders = find_holders(&port);

@@ -9,7 +9,7 @@
 
 #include <sys/types.h>
 
-/* Call before the system calls are restricted. Returns false after fail(). */
+/* Call before the allowlist is installed. Returns false after fail(). */
 bool init_port_conflicts(void);
 
 /* Starts a new list of the guests' ports. Ends the transient conflicts that are not recorded again. */

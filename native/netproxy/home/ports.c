@@ -8,8 +8,6 @@
 #include "lib/migrated-socket.h"
 #include "lib/sock-diag.h"
 #include "netproxy/event-loop.h"
-#include "netproxy/home/address-filter.h"
-#include "netproxy/home/broker.h"
 #include "netproxy/home/port-conflicts.h"
 #include "netproxy/listening-ports.h"
 #include "netproxy/sockets.h"
@@ -155,7 +153,6 @@ static void forward_datagrams(struct event_handler *self, uint32_t events) {
         ssize_t size = recvmsg(bound->fd, &message, MSG_DONTWAIT);
         if (size < 0) return;
         struct endpoints endpoints = {destination_of(&message, bound), from_sockaddr(&remote)};
-        if (is_address_blocked(&endpoints.remote)) continue;
         if (link_has_capacity(&peer)) /* otherwise drop it, as UDP permits */
             link_send(&peer, MESSAGE_DATAGRAM, 0, &endpoints, sizeof endpoints, bytes, (size_t)size);
     }
@@ -186,8 +183,6 @@ static int open_port(const struct port *port) {
     if (port->address.family == 6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &ipv6_only, sizeof ipv6_only);
     if (is_stream) setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
     else tune_port(fd, port->address.family == 6);
-    /* A restricted endpoint cannot bind. The kernel picks the port when the first datagram is sent. */
-    if (is_network_restricted()) return fd;
     if (bind(fd, &socket_address.any, size) == 0 && (!is_stream || listen(fd, BACKLOG) == 0)) return fd;
     close(fd);
     return -1;
@@ -237,10 +232,9 @@ static struct bound_port *add_bound_port(const struct port *port, int fd, uint32
     return ports[count++] = bound;
 }
 
-/* Returns NULL if the port is unavailable on the home node, the table is full, or the sandbox is restricted.
- */
+/* Returns NULL if the port is unavailable on the home node, or if the table is full. */
 static struct bound_port *bind_port(const struct port *port) {
-    int fd = count == MAX_PORTS || is_network_restricted() ? -1 : open_port(port);
+    int fd = count == MAX_PORTS ? -1 : open_port(port);
     return fd < 0 ? NULL : add_bound_port(port, fd, 0);
 }
 
@@ -300,7 +294,7 @@ void handle_port_list(uint32_t sequence, struct reader *reader) {
     /* Release first, because a new port may have the number of a closed port with another address. */
     for (int i = count - 1; i >= 0; i--)
         if (!ports[i]->is_wanted && ports[i]->adoption == 0 && ports[i]->tree_pid == 0) close_port(i);
-    if (!is_network_restricted()) bind_new_ports(sequence, reader);
+    bind_new_ports(sequence, reader);
     for (int i = 0; i < count; i++) reply_ports[i] = ports[i]->port;
     /*
      * The reply must not wait for the file barrier. A file change may be waiting for this reply, with a
@@ -326,10 +320,8 @@ static void send_used_port_list(bool only_if_changed) {
     static int diag_fd = -1;
     if (diag_fd < 0) diag_fd = open_sock_diag();
     if (diag_fd < 0) return;
-    /* A restricted sandbox shares no ports with the home node, and does not learn the home's services. */
-    size_t limit = is_network_restricted() ? 0 : MAX_USED_PORTS;
-    size_t found = list_ports(diag_fd, IPPROTO_TCP, is_ignored_socket, used, limit), at = 0;
-    found += list_ports(diag_fd, IPPROTO_UDP, is_ignored_socket, used + found, limit - found);
+    size_t found = list_ports(diag_fd, IPPROTO_TCP, is_ignored_socket, used, MAX_USED_PORTS), at = 0;
+    found += list_ports(diag_fd, IPPROTO_UDP, is_ignored_socket, used + found, MAX_USED_PORTS - found);
     if (only_if_changed && found == last_sent_count && memcmp(used, last_sent, found * sizeof *used) == 0)
         return;
     memcpy(last_sent, used, found * sizeof *used);
@@ -347,7 +339,7 @@ void send_used_ports(void) {
 }
 
 void send_changed_used_ports(void) {
-    if (!is_network_restricted()) send_used_port_list(true);
+    send_used_port_list(true);
 }
 
 void poll_used_ports(void) {
@@ -356,12 +348,12 @@ void poll_used_ports(void) {
 
 int adopt_port(uint32_t tree_pid, int fd) {
     struct port port;
-    if (!is_network_restricted() && count < MAX_PORTS && read_socket_port(fd, &port)) {
+    if (count < MAX_PORTS && read_socket_port(fd, &port)) {
         add_bound_port(&port, fd, tree_pid)->is_arriving = true;
         return 0;
     }
     close(fd);
-    return is_network_restricted() ? EACCES : EMFILE;
+    return EMFILE;
 }
 
 void handle_port_departure(struct reader *reader) {
@@ -382,8 +374,7 @@ void handle_port_departure(struct reader *reader) {
 
 bool send_tree_ports(int to, uint32_t tree_pid) {
     const struct migrated_socket header = {.root_pid = tree_pid};
-    /* The next proxy of a restricted process opens its own ephemeral ports. */
-    for (int i = 0; i < count && !is_network_restricted(); i++) {
+    for (int i = 0; i < count; i++) {
         if (ports[i]->tree_pid != tree_pid) continue;
         ports[i]->is_handed_over = true;
         if (send_migrated_socket(to, &header, ports[i]->fd, NULL) != 0) return false;
@@ -436,7 +427,7 @@ static struct bound_port *find_source_port(const struct address *local, const st
     struct bound_port *bound = bind_port(&port);
     if (bound == NULL && count < MAX_PORTS) {
         /*
-         * The sandbox is restricted, or the port is taken, for example by a guest on another node. Send from
+         * The port is taken, for example by a guest on another node. Send from
          * an ephemeral port instead, and map the replies back to the guest's port.
          */
         struct port other = port;
@@ -454,8 +445,7 @@ void send_datagram(struct reader *reader) {
     struct endpoints endpoints;
     union socket_address remote;
     read_field(reader, &endpoints, sizeof endpoints);
-    bool is_sent = reader->ok && !is_address_blocked(&endpoints.remote);
-    struct bound_port *bound = is_sent ? find_source_port(&endpoints.local, &endpoints.remote) : NULL;
+    struct bound_port *bound = reader->ok ? find_source_port(&endpoints.local, &endpoints.remote) : NULL;
     if (bound == NULL) return;
     bound->last_datagram = endpoints;
     struct address destination = endpoints.remote;

@@ -8,7 +8,7 @@
 
 #include "lib/sock-diag.h"
 #include "netproxy/flows.h"
-#include "netproxy/home/address-filter.h"
+#include "netproxy/sockets.h"
 
 #include <arpa/inet.h>
 #include <linux/rtnetlink.h>
@@ -56,35 +56,55 @@ static uint32_t sample_address(const struct route_list *list, const struct home_
     return address < end_of(route) ? htonl((uint32_t)address) : 0;
 }
 
-/* Returns the source address for `destination`, like `ip route get`, or 0 if there is no route. */
-static uint32_t source_for(int route_socket, uint32_t destination) {
-    const struct {
+/*
+ * Looks up the route to `address`, like `ip route get`. The kernel has replied by the time that send(2)
+ * returns. Returns NULL on failure. The next call overwrites the reply.
+ */
+static const struct nlmsghdr *route_to(int route_socket, const struct address *address) {
+    static union {
+        struct nlmsghdr header;
+        char bytes[16384];
+    } reply;
+    const size_t size = address->family == 4 ? 4 : 16;
+    struct {
         struct nlmsghdr header;
         struct rtmsg route;
         struct rtattr attribute;
-        uint32_t destination;
-    } request = {{.nlmsg_len = sizeof request, .nlmsg_type = RTM_GETROUTE, .nlmsg_flags = NLM_F_REQUEST},
-                 {.rtm_family = AF_INET, .rtm_dst_len = 32},
-                 {.rta_len = RTA_LENGTH(sizeof destination), .rta_type = RTA_DST},
-                 destination};
-    union {
-        struct nlmsghdr header;
-        char bytes[1024];
-    } reply;
+        uint8_t bytes[16];
+    } request = {{.nlmsg_len = (uint32_t)(NLMSG_LENGTH(sizeof request.route) + RTA_LENGTH(size)),
+                  .nlmsg_type = RTM_GETROUTE,
+                  .nlmsg_flags = NLM_F_REQUEST},
+                 {.rtm_family = (uint8_t)family_of(address), .rtm_dst_len = (uint8_t)(8 * size)},
+                 {.rta_len = (uint16_t)RTA_LENGTH(size), .rta_type = RTA_DST},
+                 {0}};
+    memcpy(request.bytes, address->bytes, size);
+    if (send(route_socket, &request, request.header.nlmsg_len, 0) < 0) return NULL;
+    const ssize_t length = recv(route_socket, &reply, sizeof reply, MSG_DONTWAIT);
+    const bool is_complete =
+        length >= (ssize_t)NLMSG_LENGTH(sizeof request.route) && reply.header.nlmsg_len <= length;
+    return is_complete && reply.header.nlmsg_type == RTM_NEWROUTE ? &reply.header : NULL;
+}
+
+bool may_be_local_address(int route_socket, const struct address *address) {
+    const struct address unmapped = unmap_address(address);
+    const struct nlmsghdr *reply = route_to(route_socket, &unmapped);
+    return reply == NULL || ((const struct rtmsg *)NLMSG_DATA(reply))->rtm_type == RTN_LOCAL;
+}
+
+/* Returns the source address for `destination`, or 0 if there is no route. */
+static uint32_t source_for(int route_socket, uint32_t destination) {
+    struct address address = {.family = 4};
     size_t size;
-    if (send(route_socket, &request, sizeof request, 0) < 0) return 0;
-    ssize_t length = recv(route_socket, &reply, sizeof reply, MSG_DONTWAIT);
-    if (length < (ssize_t)NLMSG_LENGTH(sizeof request.route) || reply.header.nlmsg_len > length ||
-        reply.header.nlmsg_type != RTM_NEWROUTE)
-        return 0;
-    const uint32_t *source = find_attribute(&reply.header, sizeof request.route, RTA_PREFSRC, &size);
+    memcpy(address.bytes, &destination, sizeof destination);
+    const struct nlmsghdr *reply = route_to(route_socket, &address);
+    const uint32_t *source =
+        reply == NULL ? NULL : find_attribute(reply, sizeof(struct rtmsg), RTA_PREFSRC, &size);
     return source == NULL ? 0 : *source;
 }
 
 void send_routes(int route_socket, bool is_forced) {
     static const struct rtmsg IPV4 = {.rtm_family = AF_INET};
     static struct route_list networks, routes, last_sent;
-    if (is_network_restricted()) return;
     networks.count = routes.count = 0;
     /* An overflow is permanent, because polling a router's full table would stall the connections. */
     if (!networks.has_overflowed &&

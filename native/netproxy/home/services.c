@@ -2,11 +2,10 @@
  * Unix socket services in krg-netproxy's home endpoint. Connects guests (processes that run on a remote node)
  * to services that listen in the home node's /run, such as databases, D-Bus and syslog.
  *
- * Only world-writable sockets are offered. A socket restricted to a group, such as Docker's, can give the
+ * Only world-writable sockets are offered. A socket that is open to a group, such as Docker's, can give the
  * group's members root privileges, which must not be extended to other nodes.
  */
 #include "netproxy/home/services.h"
-#include "netproxy/home/address-filter.h"
 
 #include "lib/sock-diag.h"
 #include "netproxy/event-loop.h"
@@ -119,10 +118,8 @@ static void collect_service(void *unused, const struct unix_socket *socket) {
 
 void send_service_list(void) {
     list.size = 0;
-    if (!is_network_restricted()) {
-        if (find_log_socket() != NULL) add_service(LOG_SERVICE);
-        list_unix_sockets(collect_service, NULL);
-    }
+    if (find_log_socket() != NULL) add_service(LOG_SERVICE);
+    list_unix_sockets(collect_service, NULL);
     link_send(&peer, MESSAGE_SERVICES, 0, list.names, list.size, NULL, 0);
 }
 
@@ -153,7 +150,7 @@ void connect_service(struct flow *flow, struct reader *name) {
 
 int retry_service_connections(void) {
     int count = 0;
-    struct flow *flow = is_network_restricted() ? NULL : newest_flow();
+    struct flow *flow = newest_flow();
     while (flow != NULL && flow->older != NULL) flow = flow->older;
     for (; flow != NULL; flow = flow->newer) /* oldest request first */
         if (flow->endpoints.remote.family == FAMILY_UNIX && !flow->is_answered && !flow->is_aborted)
@@ -229,7 +226,6 @@ void init_log_forwarding(int epoll_fd) {
 
 void forward_log_message(const struct reader *message) {
     struct log_entry *entry = &log_queue[(log_queue_head + log_queue_count) % LOG_QUEUE_LENGTH];
-    if (is_network_restricted()) return;
     /* Drop the message. A well-behaved remote endpoint waits for acknowledgments before the queue fills. */
     if (log_queue_count == LOG_QUEUE_LENGTH) return;
     *entry = (struct log_entry){bytes_left(message), malloc(bytes_left(message) + 1)};

@@ -12,7 +12,6 @@
 #include "lib/migrated-socket.h"
 #include "lib/root-socket.h"
 #include "netproxy/event-loop.h"
-#include "netproxy/home/address-filter.h"
 #include "netproxy/home/flow-pairs.h"
 #include "netproxy/home/ports.h"
 #include "netproxy/sockets.h"
@@ -90,21 +89,13 @@ static bool matches_request(const struct incoming_socket *incoming, const struct
                                       : are_same_endpoints(&incoming->endpoints, endpoints);
 }
 
-/* Applies the address filter to an existing connection. Returns false with errno. */
-static bool is_permitted(const struct incoming_socket *incoming) {
-    bool is_service = incoming->header.peer != 0;
-    if (is_service ? !is_network_restricted() : !is_address_blocked(&incoming->endpoints.remote)) return true;
-    errno = EACCES;
-    return false;
-}
-
 /* Takes ownership of `fd` and `bytes`. Returns 0 or an errno. */
 static int add_incoming_socket(const struct migrated_socket *header, int fd, unsigned char *bytes) {
     struct incoming_socket *incoming = calloc(1, sizeof *incoming);
     if (incoming == NULL) kill_self();
     *incoming =
         (struct incoming_socket){.header = *header, .fd = fd, .bytes = bytes, .next = incoming_sockets};
-    if (read_incoming_endpoints(incoming) && is_permitted(incoming) && peek_unread(incoming)) {
+    if (read_incoming_endpoints(incoming) && peek_unread(incoming)) {
         incoming_sockets = incoming;
         return 0;
     }

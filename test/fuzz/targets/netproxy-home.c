@@ -1,6 +1,6 @@
 /*
  * Fuzzes the messages that a remote node sends to the home endpoint of the network proxy. The endpoint opens
- * real sockets in a private network namespace, without the address filter for untrusted nodes.
+ * real sockets in a private network namespace.
  *
  * Links: netproxy
  * Replaces: tls_read tls_write tls_flush tls_has_input drain_agent_frames report_status
