@@ -3,7 +3,6 @@
 //
 // To keep reports small, a node's rarely changing *facts* (CPU count, speed, total memory) travel separately.
 // Each version of the facts is sent only once per stream.
-import { isOwnerClaim } from '../../../scheduler/rules/owner';
 import type {
   LoadReport,
   LoadReport__Output,
@@ -229,12 +228,9 @@ function toReport(
 }
 
 function flagsOf({ admission, degraded, interactive }: WireEntry, balance: boolean): number {
-  // A quiet node (which hides its load and accepts only manual migrations) also sets the `blocked` flag.
-  // Older agents that do not know the `quiet` flag then still send the node nothing automatically. The
-  // same applies to a workstation that its owner claims.
   const set = {
     quiet: admission === 'quiet',
-    blocked: admission === 'blocked' || admission === 'quiet' || isOwnerClaim(admission),
+    blocked: admission === 'blocked',
     inUse: admission === 'in-use',
     reclaimed: admission === 'reclaimed',
     draining: admission === 'draining',

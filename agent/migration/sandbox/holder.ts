@@ -59,14 +59,12 @@ export function findHolder(
   table: Pick<ProcessTable, 'all'>,
   { holderPid, holderStartTicks }: Holder,
 ): number | undefined {
-  // Accept any kind but a local process, because a holder that an earlier krg version started is not
-  // recognized as one of this version's helpers.
   return table
     .all()
     .find(
       (process) =>
         process.pid === holderPid &&
-        process.kind !== 'local' &&
+        process.kind === 'krg' &&
         process.stat.startTicks === holderStartTicks &&
         readStatus(process.outerPid)?.uid === 0 &&
         hasPid(anyUserRef(process)),

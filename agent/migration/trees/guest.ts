@@ -236,9 +236,6 @@ export class Guest extends EventEmitter<GuestEvents> {
     if (this.relay !== undefined) return; // The streams are not detached.
     const running = this.shim.expect([FRAME.running], SHIM_TIMEOUT_MS);
     this.shim.send(FRAME.reattach);
-    // A shim outlives an upgrade. Older shims keep their own freeze during a dump and do not answer REATTACH, but
-    // every shim answers a repeated RELEASE, and only after it has handled REATTACH.
-    this.shim.send(FRAME.release);
     // A tree whose shim has exited is killed.
     await running.catch((error: unknown) => {
       if (!this.shim.closed) throw error;

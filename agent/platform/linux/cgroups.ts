@@ -161,12 +161,6 @@ export class Cgroups {
    */
   makeTaskCgroup(home: number, limits: CgroupLimits, isIdle: boolean): string {
     let path = isIdle ? this.idlePath('tasks') : this.path('tasks');
-    // Earlier versions of krg put processes directly into `tasks`. With such a process, enabling a controller
-    // would make `tasks` a threaded domain, and no task could join a child cgroup.
-    for (const member of Cgroups.membersOf(path)) {
-      Cgroups.ensure(join(path, TASK_LEAF));
-      Cgroups.tryAdd(join(path, TASK_LEAF), member);
-    }
     for (const level of limitLevels(limits)) {
       path = join(
         path,
