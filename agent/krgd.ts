@@ -20,7 +20,7 @@ import { systemPaths, rootlessPaths } from './cluster/membership/node-files';
 import { SystemdNotify, takeServiceEnvironment } from './platform/linux/systemd-notify';
 import { startRootlessAgent } from './rootless-agent';
 import { withUserPaths } from './platform/config/config';
-import { withFormerUsers } from './upgrade/config-file';
+import { upgradeText } from './upgrade/config-file';
 import { describeUpgrade, planUpgrade } from './upgrade/upgrade';
 import { printable } from '../proto/printable';
 
@@ -41,14 +41,18 @@ async function main(values: {
 }): Promise<void> {
   disableCoreDumps(process, NATIVE_DIRECTORY);
   const manager = new SystemdNotify(NATIVE_DIRECTORY, takeServiceEnvironment(process.env, process.pid));
-  const file = values.config ?? (values.user ? rootlessPaths(process.env) : systemPaths).config;
+  const isRootless = values.user === true;
+  const paths = isRootless ? rootlessPaths(process.env) : systemPaths;
+  const file = values.config ?? paths.config;
   if (values.config === undefined && isMissing(file))
     return fail(formatRefusal(refusal('not-in-cluster')), 1);
-  const liveConfig = LiveConfig.read(file, (config, text) =>
-    values.user ? withUserPaths(config, process.env) : withFormerUsers(config, text),
+  const liveConfig = LiveConfig.read(
+    file,
+    (config) => (isRootless ? withUserPaths(config, process.env) : config),
+    (text) => upgradeText(text, paths.lib, isRootless),
   );
   if (!liveConfig.ok) return fail(liveConfig.error.message, 2);
-  const upgrade = planUpgrade(liveConfig.value, values.user === true);
+  const upgrade = planUpgrade(liveConfig.value, isRootless);
   if (!upgrade.ok) return fail(upgrade.error.message, 2);
   if (values.check) return void process.stdout.write(`${file} is valid\n${describeUpgrade(upgrade.value)}`);
   const status = `${liveConfig.value.config.node.name} is ready`;
@@ -72,7 +76,7 @@ async function main(values: {
       fail('this node was removed from its cluster. Run `krgadm join` to rejoin.', EXIT_REMOVED),
     );
   };
-  stop = await (values.user
+  stop = await (isRootless
     ? startRootlessAgent(liveConfig.value, NATIVE_DIRECTORY, stopAfterRemoval)
     : startRootAgent(liveConfig.value, NATIVE_DIRECTORY, stopAfterRemoval, (ms) =>
         manager.extendTimeout(ms),

@@ -2,19 +2,27 @@
 // rewritten one, after making a backup.
 import { chmodSync, chownSync, existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Config } from '../platform/config/config';
-import { isTable, upgradeTable } from '../platform/config/former-keys';
+import * as v from 'valibot';
+import { defaults } from '../platform/config/defaults';
+import { isTable, upgradeTable, type Table } from '../platform/config/former-keys';
+import { escapeWildcards } from '../platform/config/hidden-paths';
 import { parse } from '../platform/config/toml';
 import { CONFIG_FORMAT, FORMATS_FILE, FORMER_CONFIG_MARKER } from '../platform/daemon/formats';
 import { replaceFile, syncDirectory } from '../platform/daemon/replace-file';
+import { attempt } from '../platform/linux/proc/proc';
 import type { Plan } from './plan';
-import { rewriteConfig } from './rewrite-config';
+import { rewriteConfig, type Setting } from './rewrite-config';
 
 export interface ConfigPlan extends Plan {
   /** The new contents of krg.toml. */
   readonly text: string;
-  /** Whether the new file states `access.users = ["*"]`, the default of format 1. */
-  readonly allowsEverybody: boolean;
+  readonly advice: readonly string[];
+}
+
+/** A setting that the upgrade writes, and what it tells the administrator about the setting. */
+interface KeptSetting extends Setting {
+  readonly change: string;
+  readonly advice: string;
 }
 
 /** Returns whether the last agent that used this directory was of a release without format versions. */
@@ -27,43 +35,90 @@ function hasFormerDefaults(lib: string): boolean {
   return isUnversioned(lib) || existsSync(join(lib, FORMER_CONFIG_MARKER));
 }
 
-// Only the node's stored state tells an upgraded file from one that somebody wrote for a new installation.
-function keepsEverybody(text: string, lib: string): boolean {
-  const { format, access } = parse(text);
-  return format === undefined && !(isTable(access) && 'users' in access) && hasFormerDefaults(lib);
-}
-
-/** Gives a root agent's configuration the default of format 1 for `access.users`, if the node was upgraded. */
-export function withFormerUsers(config: Config, text: string): Config {
-  if (!keepsEverybody(text, config.paths.lib)) return config;
-  return { ...config, access: { ...config.access, users: ['*'] } };
-}
-
 /**
- * Returns undefined if the file needs no change, as when somebody has written it for a new installation without a
- * `format` key. `text` must be valid.
+ * Returns the text in the current format, or unchanged if the text is current or is not TOML.
+ *
+ * @param defaultLib the agent's `paths.lib` if the text does not choose one
  */
+export function upgradeText(text: string, defaultLib: string, isRootless: boolean): string {
+  const table = attempt(() => parse(text));
+  if (table === undefined) return text;
+  const chosen = isTable(table.paths) ? table.paths.lib : undefined;
+  const lib = typeof chosen === 'string' && chosen !== defaults.paths.lib ? chosen : defaultLib;
+  const conversion = convert(table, lib, isRootless);
+  return conversion === undefined ? text : rewriteConfig(text, conversion.kept);
+}
+
+/** Returns undefined if the file needs no change. `text` must be TOML. */
 export function planConfig(
   file: string,
   text: string,
   lib: string,
   isRootless: boolean,
 ): ConfigPlan | undefined {
-  const table = parse(text);
-  if (table.format !== undefined) return undefined;
-  const { changes } = upgradeTable(table);
-  if (changes.length === 0 && !hasFormerDefaults(lib)) return undefined;
-  const allowsEverybody = !isRootless && keepsEverybody(text, lib);
+  const conversion = convert(parse(text), lib, isRootless);
+  if (conversion === undefined) return undefined;
+  const { changes, kept } = conversion;
   return {
-    text: rewriteConfig(text, allowsEverybody),
-    allowsEverybody,
+    text: rewriteConfig(text, kept),
     edits: isUnversioned(lib) ? [{ file: join(lib, FORMER_CONFIG_MARKER), text: '' }] : [],
     changes: [
       `convert ${file} to format ${CONFIG_FORMAT}, and keep the original as ${backupOf(file, text)}`,
       ...changes,
-      ...(allowsEverybody ? ['write access.users = ["*"], so that every user can still use krg'] : []),
+      ...kept.map(({ change }) => change),
     ],
+    advice: kept.map(({ advice }) => advice),
   };
+}
+
+// Only the node's stored state tells an upgraded file from one that somebody has written for a new installation. The
+// latter gets the current defaults and checks, and is rewritten only if it has former keys.
+function convert(
+  file: Table,
+  lib: string,
+  isRootless: boolean,
+): { readonly changes: readonly string[]; readonly kept: readonly KeptSetting[] } | undefined {
+  if (file.format !== undefined) return undefined;
+  const { table, changes } = upgradeTable(file);
+  if (!hasFormerDefaults(lib)) return changes.length === 0 ? undefined : { changes, kept: [] };
+  return { changes, kept: [...(isRootless ? [] : keepUsers(table)), ...keepHiddenPaths(table)] };
+}
+
+function keepUsers({ access = {} }: Table): KeptSetting[] {
+  if (!isTable(access) || 'users' in access) return [];
+  return [
+    {
+      table: 'access',
+      name: 'users',
+      value: ['*'],
+      comment: 'Kept by the upgrade: every user may use krg.',
+      change: 'write access.users = ["*"], so that every user can still use krg',
+      advice:
+        'Every user may use krg on this node. To allow only root and the group krg, run `usermod -aG krg USER` for ' +
+        'each user, set users = ["@krg"] and guests = ["*"] in [access], and run `systemctl reload krgd`.',
+    },
+  ];
+}
+
+// Format 1 took every entry literally. Format 2 refuses an entry that looks like a pattern, which must not stop an
+// upgraded agent.
+function keepHiddenPaths({ sandbox }: Table): KeptSetting[] {
+  const hidden = isTable(sandbox) ? sandbox.hidden : undefined;
+  if (!v.is(v.array(v.string()), hidden)) return [];
+  const patterns = hidden.filter((entry) => escapeWildcards(entry) !== entry).join(', ');
+  if (patterns === '') return [];
+  return [
+    {
+      table: 'sandbox',
+      name: 'hidden',
+      value: hidden.map(escapeWildcards),
+      comment: 'Escaped by the upgrade: these entries are literal paths, and a pattern hides nothing.',
+      change: 'escape the wildcards in sandbox.hidden, which keeps their literal meaning',
+      advice:
+        `Warning: sandbox.hidden has never supported patterns, so files that match ${patterns} are visible to ` +
+        'other nodes. List each file, or keep the files in a hidden directory.',
+    },
+  ];
 }
 
 /**

@@ -2,7 +2,7 @@
 // layout. Does no I/O. ../platform/config/former-keys.ts lists the keys that change.
 import { isDeepStrictEqual } from 'node:util';
 import { flatten } from '../platform/config/diff';
-import { currentKey, isTable, upgradeTable, whyRemoved, type Table } from '../platform/config/former-keys';
+import { currentKey, isTable, upgradeTable, whyRemoved } from '../platform/config/former-keys';
 import { parse, stringify } from '../platform/config/toml';
 import { FORMAT_LINES } from '../platform/config/template';
 import { CONFIG_FORMAT } from '../platform/daemon/formats';
@@ -11,28 +11,27 @@ import { attempt } from '../platform/linux/proc/proc';
 const HEADER = /^(\s*\[+\s*)([^\]]*?)(\s*\].*)$/;
 /** Also matches a commented-out setting, which must be valid when the administrator enables it. */
 const SETTING = /^(\s*(?:#\s*)?)([\w-]+)(\s*=.*)$/s;
-const USERS_LINES = [
-  '# Kept by the upgrade: every user may use krg. Remove the next line to get the stricter default.',
-  'users = ["*"]',
-];
 
-/**
- * Returns the text in the current format.
- *
- * @param text a valid file of format 1
- * @param allowsEverybody whether to write `access.users = ["*"]`; the file must not have that key
- */
-export function rewriteConfig(text: string, allowsEverybody: boolean): string {
-  const { table } = upgradeTable(parse(text));
-  const access = { ...(isTable(table.access) ? table.access : {}), users: ['*'] };
-  const wanted: Table = { format: CONFIG_FORMAT, ...table, ...(allowsEverybody ? { access } : {}) };
+/** A value to write, in place of any value that the file has. */
+export interface Setting {
+  readonly table: string;
+  readonly name: string;
+  readonly value: readonly string[];
+  readonly comment: string;
+}
+
+/** Returns a file of format 1 in the current format, with the given settings. Throws if `text` is not TOML. */
+export function rewriteConfig(text: string, settings: readonly Setting[]): string {
+  const wanted: Record<string, unknown> = { format: CONFIG_FORMAT, ...upgradeTable(parse(text)).table };
+  for (const { table, name, value } of settings)
+    wanted[table] = { ...(isTable(wanted[table]) ? wanted[table] : {}), [name]: value };
   const lines = text
     .replace(/^\uFEFF/, '')
     .trimEnd()
     .split(/\r?\n/);
   const toText = (all: readonly string[]): string =>
     `${all.join('\n')}\n`.replaceAll('\n', text.includes('\r\n') ? '\r\n' : '\n');
-  const edited = toText(editStatements(splitStatements(lines), allowsEverybody));
+  const edited = toText(editStatements(splitStatements(lines), settings));
   if (
     isDeepStrictEqual(
       attempt(() => flatten(parse(edited))),
@@ -57,7 +56,7 @@ function splitStatements(lines: readonly string[]): string[] {
   return statements;
 }
 
-function editStatements(statements: readonly string[], allowsEverybody: boolean): string[] {
+function editStatements(statements: readonly string[], settings: readonly Setting[]): string[] {
   const indexByKey = new Map<string, number>();
   let table = '';
   const edited = statements.map((statement, index) => {
@@ -66,14 +65,17 @@ function editStatements(statements: readonly string[], allowsEverybody: boolean)
     if (name === undefined || (header === null && table === '')) return statement;
     if (header !== null) table = name;
     const key = header === null ? `${table}.${name}` : table;
-    indexByKey.set(key, index);
+    // A setting takes precedence over a commented-out example of the same key.
+    if (!isComment(statement) || !indexByKey.has(currentKey(key))) indexByKey.set(currentKey(key), index);
     if (whyRemoved(key) !== undefined) return disable(statement, table, key);
     return before + currentKey(key).slice(header === null ? currentKey(table).length + 1 : 0) + after;
   });
-  if (allowsEverybody) {
-    const index = indexByKey.get('access.users') ?? indexByKey.get('access');
-    if (index === undefined) edited.push('', '[access]', ...USERS_LINES);
-    else edited.splice(index + 1, 0, ...USERS_LINES);
+  for (const { table, name, value, comment } of settings) {
+    const added = [`# ${comment}`, `${name} = ${JSON.stringify(value)}`];
+    const keyIndex = indexByKey.get(`${table}.${name}`);
+    const index = keyIndex ?? indexByKey.get(table) ?? edited.push('', `[${table}]`) - 1;
+    const statement = edited[index] ?? '';
+    edited[index] = [...(keyIndex === undefined ? [statement] : asComment(statement)), ...added].join('\n');
   }
   // The key must precede the first table. A comment that opens the file stays on top.
   const firstOther = edited.findIndex((statement) => !statement.startsWith('#'));
@@ -83,10 +85,18 @@ function editStatements(statements: readonly string[], allowsEverybody: boolean)
 
 // The keys of a removed table share the explanation above the header.
 function disable(statement: string, table: string, key: string): string {
-  const lines = statement.trimStart().startsWith('#') ? [statement] : statement.split('\n').map(commentOut);
+  const lines = asComment(statement);
   if (key === table || whyRemoved(table) === undefined)
     lines.unshift(`# Removed by the upgrade, because ${whyRemoved(key)}:`);
   return lines.join('\n');
+}
+
+function isComment(statement: string): boolean {
+  return statement.trimStart().startsWith('#');
+}
+
+function asComment(statement: string): string[] {
+  return isComment(statement) ? [statement] : statement.split('\n').map(commentOut);
 }
 
 function commentOut(line: string): string {

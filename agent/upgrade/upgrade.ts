@@ -50,10 +50,7 @@ export function planUpgrade({ path, text, config }: LiveConfig, isRootless: bool
       ...recordFormats(state, stateFormats.value, STATE_FORMATS),
     ],
     changes: plans.flatMap(({ changes }) => changes),
-    advice: [
-      ...(configPlan?.allowsEverybody === true ? [adviseOnUsers(path)] : []),
-      ...(isUnversioned(lib) ? adviseOnModes(lib) : []),
-    ],
+    advice: [...(configPlan?.advice ?? []), ...(isUnversioned(lib) ? adviseOnModes(lib) : [])],
   });
 }
 
@@ -113,13 +110,6 @@ function apply({ file, text }: Edit): void {
   if (text === undefined) rmSync(file, { recursive: true, force: true });
   else replaceFile(file, text, { sync: true });
   syncDirectory(dirname(file));
-}
-
-function adviseOnUsers(file: string): string {
-  return (
-    'Every user may use krg on this node. To allow only root and the group krg, add your users to that group, ' +
-    `remove the line users = ["*"] from ${file}, and reload krgd.`
-  );
 }
 
 function adviseOnModes(lib: string): string[] {

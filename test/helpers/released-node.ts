@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Config } from '../../agent/platform/config/config';
 import { LiveConfig } from '../../agent/platform/config/live-config';
-import { withFormerUsers } from '../../agent/upgrade/config-file';
+import { upgradeText } from '../../agent/upgrade/config-file';
 import { upgradeNode } from '../../agent/upgrade/upgrade';
 
 export const RELEASED = join(__dirname, '../fixtures/released');
@@ -29,10 +29,11 @@ export class ReleasedNode {
 
   /** Reads krg.toml, with the directories of this copy. Throws if the file is invalid. */
   load(isRootless = false): LiveConfig {
-    const loaded = LiveConfig.read(this.file, (config, text) => {
-      const relocated = { ...config, paths: { run: this.root, lib: this.lib, state: this.state } };
-      return isRootless ? relocated : withFormerUsers(relocated, text);
-    });
+    const loaded = LiveConfig.read(
+      this.file,
+      (config) => ({ ...config, paths: { run: this.root, lib: this.lib, state: this.state } }),
+      (text) => upgradeText(text, this.lib, isRootless),
+    );
     if (!loaded.ok) throw new Error(loaded.error.message);
     return loaded.value;
   }

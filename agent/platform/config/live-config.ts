@@ -25,7 +25,8 @@ export interface ReloadHooks {
   runtimeOverrides(): ReadonlyMap<string, { readonly value: unknown; readonly setBy: string }>;
 }
 
-type ConfigAdapter = (config: Config, text: string) => Config;
+type ConfigAdapter = (config: Config) => Config;
+type TextUpgrade = (text: string) => string;
 
 /** Holds the agent's shared `Config` object, and updates that object in place on a reload. */
 export class LiveConfig {
@@ -39,22 +40,30 @@ export class LiveConfig {
     /** The contents of the file when the agent last read or rewrote the file. */
     public text: string,
     private readonly adapt: ConfigAdapter,
+    private readonly upgrade: TextUpgrade,
   ) {}
 
   /**
    * Reads and validates the file. `adapt` substitutes different defaults, such as the rootless agent's paths.
+   * `upgrade` converts the text of an older format in memory.
    *
    * @returns a refusal if the file is unreadable or invalid
    */
-  static read(path: string, adapt: ConfigAdapter = (config) => config): Result<LiveConfig> {
+  static read(
+    path: string,
+    adapt: ConfigAdapter = (config) => config,
+    upgrade: TextUpgrade = (text) => text,
+  ): Result<LiveConfig> {
     let text: string;
     try {
       text = readFileSync(path, 'utf8');
     } catch (error) {
       return refuse('config-unreadable', { file: path, error: (error as Error).message });
     }
-    const config = parseConfig(text, path);
-    return config.ok ? ok(new LiveConfig(path, adapt(config.value, text), text, adapt)) : config;
+    const config = parseConfig(upgrade(text), path);
+    if (config.ok) return ok(new LiveConfig(path, adapt(config.value), text, adapt, upgrade));
+    const original = parseConfig(text, path); // for the line numbers of the file as it is
+    return original.ok ? config : original;
   }
 
   /** Connects the running agent. Until this call, `reload` does nothing. */
@@ -69,7 +78,7 @@ export class LiveConfig {
   reload(): void {
     const { hooks } = this;
     if (hooks === undefined) return;
-    const reloaded = LiveConfig.read(this.path, this.adapt);
+    const reloaded = LiveConfig.read(this.path, this.adapt, this.upgrade);
     if (!reloaded.ok)
       return hooks.journal.add(
         'error',

@@ -260,7 +260,15 @@ function readFilesIn(folder: string): Record<string, string> {
   return Object.fromEntries(names.map((name) => [name, readFileSync(join(PACKAGE, folder, name), 'utf8')]));
 }
 
+// The agent converts the configuration and its stores when it starts, and reports that only in its log.
+function printPendingUpgrade(terminal: Terminal): void {
+  if (!existsSync('/etc/krg/krg.toml')) return;
+  const check = spawnSync(process.execPath, [join(PACKAGE, 'bin/krgd'), '--check'], { encoding: 'utf8' });
+  if (check.error === undefined) terminal.print(check.stdout + check.stderr);
+}
+
 function activateInstallation(terminal: Terminal): void {
+  printPendingUpgrade(terminal);
   if (!hasSystemd()) {
     terminal.print('systemd is not running: create /run/krg and start krgd by other means\n');
     return;

@@ -49,7 +49,9 @@ describe('the rewritten krg.toml', () => {
     const before = parseConfig(text, 'krg.toml');
     if (!before.ok) throw new Error(before.error.message);
     expect(before.value.sandbox.allow_root).toBe(false);
-    const rewritten = rewriteConfig(text, true);
+    const rewritten = rewriteConfig(text, [
+      { table: 'access', name: 'users', value: ['*'], comment: 'Kept.' },
+    ]);
     expect(parseConfig(rewritten, 'krg.toml')).toEqual({
       ok: true,
       value: { ...before.value, access: { ...before.value.access, users: ['*'] } },
@@ -60,7 +62,7 @@ describe('the rewritten krg.toml', () => {
 
   test('has removed keys as comments, and commented-out keys under their new names', () => {
     const text = `${BASE}[sandbox]\npublic = [\n  "/usr",\n]\n# keep_s = 60\n[untrusted]\nmode = "one-way"\n[move]\n`;
-    expect(rewriteConfig(text, false).split(BASE)[1]?.split('\n')).toEqual([
+    expect(rewriteConfig(text, []).split(BASE)[1]?.split('\n')).toEqual([
       '[sandbox]',
       '# Removed by the upgrade, because krg has no untrusted nodes:',
       '# public = [',
@@ -122,6 +124,25 @@ describe('a file without a format', () => {
       original,
       BASE,
     ]);
+  });
+
+  test('keeps the literal meaning of a hidden pattern after an upgrade, with a warning', () => {
+    using node = new ReleasedNode('b908f759');
+    writeFileSync(node.file, `${BASE}[rooms]\nhidden = [\n"~/*.pem", # keys\n"/a"]\n# hidden = []\n[move]\n`);
+    expect(node.start().notes).toContainEqual(
+      expect.stringContaining('files that match ~/*.pem are visible'),
+    );
+    expect(node.load().config.sandbox.hidden).toEqual(['~/*.pem', '/a']);
+    expect(node.read('etc/krg.toml')).toMatch(
+      /^# "~\/\*.pem", # keys$.*^hidden = \["~\/\\\\\*.pem","\/a"\]$/ms,
+    );
+  });
+
+  test('is refused with a hidden pattern on a new installation', () => {
+    using node = new ReleasedNode('b908f759');
+    rmSync(node.lib, { recursive: true });
+    writeFileSync(node.file, `${BASE}[rooms]\nhidden = ["~/*.pem"]\n`);
+    expect(() => node.load()).toThrow('line 10: sandbox.hidden[0] is "~/*.pem"');
   });
 
   test('applies at every start if it cannot be rewritten', () => {
