@@ -6,12 +6,8 @@ import type { TaskHostHandlers } from './generated/krg/TaskHost';
 
 export interface MessageLimits {
   readonly maxBytes: number;
-  /** A lower limit for untrusted nodes and rootless agents. */
-  readonly maxRestrictedBytes?: number;
   /** The limit on the decoded values, counted as in wire-scan.ts. A process in a listing has about 50. */
   readonly maxValues: number;
-  /** The lower limit for untrusted nodes and rootless agents. The default is `MAX_RESTRICTED_VALUES`. */
-  readonly maxRestrictedValues?: number;
 }
 
 export interface CallLimits {
@@ -22,8 +18,6 @@ export interface CallLimits {
    * end such a call when the peer dies. Every other call has a deadline.
    */
   readonly isOpenEnded?: true;
-  /** Set for a stream whose queued replies count against another quota than the caller's budget. */
-  readonly hasOwnQuota?: true;
   /** Set for a call with costly asynchronous work. The calls of such a method take turns (scan-queue.ts). */
   readonly isScan?: true;
 }
@@ -37,23 +31,8 @@ const SMALL: MessageLimits = { maxBytes: MIB, maxValues: 20_000 };
 const PER_NODE: MessageLimits = { maxBytes: 2 * MIB, maxValues: 100_000 };
 /** Lists with a short entry per process or account, and chunks of 1 MiB. */
 const MEDIUM: MessageLimits = { maxBytes: 2 * MIB, maxValues: 500_000 };
-/** A list of PIDs for each of which the handler reads /proc. A restricted member names only a few. */
-const PID_LOOKUPS: MessageLimits = { ...MEDIUM, maxRestrictedValues: 1024 };
 /** Full descriptions of all processes or files. */
 const LARGE: MessageLimits = { maxBytes: 16 * MIB, maxValues: 4_000_000 };
-/**
- * The description of one tree, which the home node keeps until the migration or checkpoint ends. A restricted
- * member must fit the same description into a request, for which its connection allows no more than 2 MiB.
- * The agents encode, decode and examine a description several times without yielding, so a restricted member
- * gets fewer values than for a listing. A tree with a larger description is not sent to an untrusted node.
- */
-const TREE: MessageLimits = { ...LARGE, maxRestrictedBytes: 2 * MIB, maxRestrictedValues: 120_000 };
-
-/** Caps `maxValues` for untrusted nodes and rootless agents, which can therefore list about 10,000 processes. */
-export const MAX_RESTRICTED_VALUES = 500_000;
-
-/** A string of such a sender counts as this many more values if the string is not printable ASCII. */
-export const UNUSUAL_TEXT_VALUES = 9;
 
 const limits = (request: MessageLimits, response = request): CallLimits => ({ request, response });
 const openEnded = (request: MessageLimits, response = request): CallLimits => ({
@@ -71,10 +50,9 @@ type LimitsOf<Handlers> = {
 const PEER: LimitsOf<PeerHandlers> = {
   Gossip: openEnded(PER_NODE),
   Roster: limits(PER_NODE),
-  Renew: { ...limits(SMALL), isScan: true },
+  Renew: limits(SMALL),
   TakeAuthority: limits(MEDIUM, SMALL),
   ListProcesses: { ...limits(MEDIUM, LARGE), isScan: true },
-  Placements: limits(SMALL, MEDIUM),
   ProcView: { ...limits(SMALL, LARGE), isScan: true },
   ProcFile: limits(SMALL, LARGE),
   Log: { ...limits(SMALL, LARGE), isScan: true },
@@ -90,16 +68,16 @@ const PEER: LimitsOf<PeerHandlers> = {
   Migrate: limits(SMALL),
   Destinations: limits(SMALL),
   Progress: limits(SMALL),
-  Describe: limits(SMALL, TREE),
+  Describe: limits(SMALL, LARGE),
   ExpectDump: limits(SMALL),
-  Dump: limits(LARGE, TREE),
+  Dump: limits(LARGE, LARGE),
   CheckFiles: limits(SMALL),
   Thaw: limits(SMALL),
   Discard: limits(SMALL),
   Prepare: limits(LARGE, MEDIUM),
   CheckTarget: limits(LARGE, MEDIUM),
   Transfer: limits(MEDIUM, SMALL),
-  FinishTransfer: limits(TREE, SMALL),
+  FinishTransfer: limits(LARGE, SMALL),
   AwaitPaused: limits(SMALL),
   StillPaused: limits(SMALL),
   Resume: limits(SMALL),
@@ -107,15 +85,15 @@ const PEER: LimitsOf<PeerHandlers> = {
   AwaitMemory: limits(SMALL),
   CheckSourcePages: limits(SMALL),
   Terminate: limits(SMALL),
-  Control: limits(PID_LOOKUPS, LARGE),
-  ResolveThreads: { ...limits(PID_LOOKUPS, MEDIUM), isScan: true },
+  Control: limits(MEDIUM, LARGE),
+  ResolveThreads: { ...limits(MEDIUM, MEDIUM), isScan: true },
   CheckActor: limits(SMALL),
   AwaitExit: openEnded(SMALL),
   ChangeAttributes: limits(SMALL),
   SetLimits: limits(SMALL),
   Checkpoint: limits(SMALL, LARGE),
   Jobs: limits(SMALL, LARGE),
-  WriteCheckpoint: limits(SMALL, TREE),
+  WriteCheckpoint: limits(SMALL, LARGE),
   Reserve: limits(SMALL),
   Steal: limits(SMALL),
   Scheduler: limits(SMALL),
@@ -124,7 +102,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   FileLocks: limits(SMALL, LARGE),
   TransferLocks: limits(LARGE, SMALL),
   TransferSockets: limits(SMALL),
-  CreateSavepoint: limits(TREE, SMALL),
+  CreateSavepoint: limits(LARGE, SMALL),
   ExportFiles: limits(SMALL, MEDIUM),
   FileBarrier: limits(SMALL),
   JobUsage: limits(SMALL),
@@ -133,7 +111,7 @@ const PEER: LimitsOf<PeerHandlers> = {
   EndSandbox: limits(SMALL),
 };
 
-const TASK_HOST: LimitsOf<TaskHostHandlers> = { Host: { ...openEnded(LARGE), hasOwnQuota: true } };
+const TASK_HOST: LimitsOf<TaskHostHandlers> = { Host: openEnded(LARGE) };
 
 const JOIN: LimitsOf<JoinHandlers> = {
   Join: limits(SMALL, PER_NODE),

@@ -4,6 +4,14 @@
 const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
   ['krgadm --most-nodes', 'use --max-nodes'],
   ['krgadm --ask', 'use --request'],
+  [
+    'krgadm --host',
+    'use --worker if you trust the machine, because krg does not defend against a hostile member',
+  ],
+  [
+    'krgadm --untrusted',
+    'use --worker if you trust the machine, because krg does not defend against a hostile member',
+  ],
   ['krglab --most-nodes', 'use --max-nodes'],
   ['krglab --lost-after', 'use --dead-after'],
   ['krglab cut', 'use partition'],

@@ -181,8 +181,6 @@ export type * from './generated/krg/NodeList';
 export type * from './generated/krg/NodeScheduler';
 export type * from './generated/krg/NodeStatus';
 export type * from './generated/krg/Outcome';
-export type * from './generated/krg/Placement';
-export type * from './generated/krg/PlacementList';
 export type * from './generated/krg/PowerRequest';
 export type * from './generated/krg/PrepareReply';
 export type * from './generated/krg/PrepareRequest';

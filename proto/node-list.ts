@@ -29,22 +29,22 @@ export function parseNode<T extends NamedNode>(text: string, nodes: readonly T[]
 /** The properties of a node's status that `findByAddress` needs. */
 export interface NodeWithAddress {
   readonly address: string;
-  readonly untrusted?: boolean;
+  readonly worker?: boolean;
   /** `tasks` for a rootless agent. */
   readonly admission?: string;
 }
 
-/** Returns whether the node is neither an untrusted node nor a rootless agent. */
-export function isTrustedNode({ untrusted, admission }: NodeWithAddress): boolean {
-  return untrusted !== true && admission !== 'tasks';
+/** Returns whether the node is neither a worker nor a rootless agent. */
+export function isFullNode({ worker, admission }: NodeWithAddress): boolean {
+  return worker !== true && admission !== 'tasks';
 }
 
 /**
- * Finds the only trusted node with this address. An untrusted node or a rootless agent chooses its own address,
- * and could otherwise receive the commands that a user means for another node.
+ * Finds the only node with this address. A rootless agent chooses its own address, and could otherwise
+ * receive the commands that a user means for another node.
  */
 export function findByAddress<T extends NodeWithAddress>(text: string, nodes: readonly T[]): T | undefined {
-  const found = nodes.filter((node) => node.address === text && isTrustedNode(node));
+  const found = nodes.filter((node) => node.address === text && node.admission !== 'tasks');
   return found.length === 1 ? found[0] : undefined;
 }
 

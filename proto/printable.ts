@@ -1,4 +1,4 @@
-// Makes untrusted text, such as command lines, names and log entries, safe to show in a terminal.
+// Makes other people's text, such as command lines, names and log entries, safe to show in a terminal.
 
 // Matches control characters, lone surrogates, line and paragraph separators, and bidirectional formatting
 // marks. These characters would let the author of a command line manipulate another user's terminal.

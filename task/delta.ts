@@ -96,7 +96,7 @@ function hasPlausibleIndex(before: Buffer, delta: Buffer): boolean {
 
 /**
  * Returns whether the delta is well formed, applies to `before`, and does not produce a much larger result.
- * The delta may come from an untrusted source.
+ * The delta may come from a user's program.
  */
 export function isDeltaApplicable(before: Buffer | undefined, delta: Buffer): before is Buffer {
   try {

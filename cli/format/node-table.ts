@@ -37,7 +37,7 @@ const SHORT_COLUMNS: readonly TableColumn[] = [
 export function shortStatus(nodes: readonly NodeStatus[], options?: TableOptions): string[] {
   const rows = byId(nodes).map((node) => {
     const { cpus, load, mem, guests, remote } = metricsOf(node);
-    const state = [node.state, ...restrictionsOf(node)].join(',');
+    const state = [node.state, admissionOf(node) ?? [], rolesOf(node)].flat().join(',');
     return [node.name, state, String(node.id), cpus, load, mem, guests, remote];
   });
   return layoutWithResources(SHORT_COLUMNS, rows, nodes, options);
@@ -96,7 +96,7 @@ function byId(nodes: readonly NodeStatus[]): NodeStatus[] {
 
 function cells(node: NodeStatus): string[] {
   const { load, cpus, speed, mem, guests, remote } = metricsOf(node);
-  const state = restrictionsOf(node)[0] ?? node.state;
+  const state = [admissionOf(node) ?? node.state, ...rolesOf(node)].join(',');
   return [String(node.id), node.name, node.address, state, load, cpus, speed, mem, guests, remote];
 }
 
@@ -116,15 +116,12 @@ function metricsOf(node: NodeStatus): Metrics {
   };
 }
 
-// Returns the restrictions of an online node: its admission mode, such as `draining`, and `untrusted`. The
-// processes of such a node keep running.
-function restrictionsOf({ state, admission, untrusted }: NodeStatus): string[] {
-  if (state !== 'online') return [];
-  return [
-    ...(admission === 'open' || admission === '' ? [] : [admission]),
-    ...(untrusted ? ['untrusted'] : []),
-  ];
+// Returns the restriction of an online node, such as `draining`. The processes of such a node keep running.
+function admissionOf({ state, admission }: NodeStatus): string | undefined {
+  return state === 'online' && admission !== 'open' && admission !== '' ? admission : undefined;
 }
+
+const rolesOf = ({ worker }: NodeStatus): string[] => (worker ? ['worker'] : []);
 
 function memory(node: NodeStatus): string {
   const usedBytes = Math.max(0, node.memTotalBytes - node.memFreeBytes);

@@ -1,4 +1,4 @@
-// Text helpers for command output: sanitizes untrusted text (see proto/printable.ts) for a
+// Text helpers for command output: sanitizes other people's text (see proto/printable.ts) for a
 // terminal, truncates text, and formats sizes in bytes.
 
 export { printable } from '../../proto/printable';

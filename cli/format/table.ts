@@ -24,7 +24,7 @@ export interface TableOptions {
  */
 const LAST_COLUMN_WIDTH = 24;
 const SHRUNK_WIDTH = 10;
-// Any process or untrusted node can supply a huge cell. A cell beyond the limit shifts the rest of its own line,
+// Any process can supply a huge cell. A cell beyond the limit shifts the rest of its own line,
 // as in ps(1), instead of widening all lines. The limit falls with the number of rows, which bounds the padding.
 const WIDTH_LIMIT = { min: 32, max: 256, totalPerColumn: 1 << 20 };
 

@@ -334,8 +334,7 @@ function drain(
   });
 }
 
-// Sanitizes an event for the terminal. A process can choose any name, and the root user of an untrusted node
-// controls the strings that the node sends.
+// Sanitizes an event for the terminal. A process can choose any name.
 function printableEvent(event: DrainEvent__Output): DrainEvent__Output {
   const [comm, target] = [printable(event.comm), printable(event.target)];
   return { ...event, comm, target, reason: printable(event.reason), nodeName: printable(event.nodeName) };

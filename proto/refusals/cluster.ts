@@ -97,7 +97,7 @@ export const CLUSTER_REFUSALS = {
     kind: 'bad-input',
     message: ({ option }: { option: string }) =>
       `${option} does not apply to a rootless cluster, in which all agents belong to you`,
-    summary: 'A token for a rootless cluster was requested with `--user` or `--untrusted`.',
+    summary: 'A token for a rootless cluster was requested with `--user` or `--worker`.',
     remedy: 'Create the token without that option.',
   },
   'invalid-token-owner': {
@@ -214,15 +214,15 @@ export const CLUSTER_REFUSALS = {
   'node-name-confusable': {
     kind: 'bad-input',
     message: ({ name, node, address }: { name: string; node: string; address: string }) =>
-      `cannot join as ${name}: users could confuse this machine with node ${node} (${address}), and one of the two is not a trusted node`,
+      `cannot join as ${name}: users could confuse this machine with node ${node} (${address}), and one of the two is a worker or a rootless agent`,
     summary:
-      "The name of an untrusted node or rootless agent would differ from another member's name or address only in case or domain.",
+      "The name of a worker or rootless agent would differ from another member's name or address only in case or domain.",
     remedy: 'Choose another name with `--name`, or remove that node with `krgadm nodes del`.',
   },
   'node-name-reserved': {
     kind: 'bad-input',
     message: ({ name }: { name: string }) =>
-      `an untrusted node or rootless agent cannot join as ${name}, because users mean their own machine or a keyword by that name`,
+      `a worker or rootless agent cannot join as ${name}, because users mean their own machine or a keyword by that name`,
     summary: 'The name is a loopback name such as `localhost`, or a keyword such as `Home`.',
     remedy: 'Choose another name with `--name`.',
   },
@@ -1022,10 +1022,10 @@ export const CLUSTER_REFUSALS = {
     summary: 'The value of `--uses` is out of range or contradicts `--once`.',
     remedy: 'Use a whole number from 1 to 9999, without `--once`.',
   },
-  'untrusted-and-user': {
+  'worker-and-user': {
     kind: 'bad-input',
-    message: () => '--untrusted and --user cannot be combined',
-    summary: 'A token admits either untrusted nodes or rootless agents.',
+    message: () => '--worker and --user cannot be combined',
+    summary: 'A token admits either workers or rootless agents.',
     remedy: 'Use only one of the two options.',
   },
   'invalid-token-user': {

@@ -29,7 +29,7 @@ export const MEMBERSHIP_REFUSALS = {
       `node ${id} has the certificate of an untrusted node, which this version of krg does not accept`,
     summary: 'The machine joined as an untrusted node of an earlier version. No such node is promoted.',
     remedy:
-      'If you trust the machine, let it join again as a worker. Reboot a netboot PC and approve it. On another machine, run `krgadm leave --force`, and join with a token from `krgadm token create --worker`.',
+      'If you trust the machine, let it join again as a worker. Reboot a netboot PC and approve it. On another machine, rename /etc/krg/krg.toml, and join with a token from `krgadm token create --worker`.',
   },
   'address-static-membership': {
     kind: 'failed',

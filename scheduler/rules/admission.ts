@@ -61,10 +61,6 @@ export function handleReserveRequest(state: SchedulerState, event: ReserveReques
       decisions: [{ ...reply, granted: false, refusalKind, reason, hints: hintsFor(state, from, now) }],
     };
   }
-  if (event.isUntrusted === true) {
-    const reason = `${state.config.nodeName} has ${runnable.toFixed(1)} runnable`;
-    return { state, decisions: [{ ...reply, granted: true, reason, hints: hintsFor(state, from, now) }] };
-  }
   const expiresAtMs = now + state.config.policy.reservationMs;
   const reservations = withReservation(state.reservations, {
     from,

@@ -157,8 +157,6 @@ export interface AdmissionEvent {
  */
 export interface ReserveRequestEvent extends ResourceRequest {
   readonly kind: 'reserve-request';
-  /** The request is answered, but no capacity is set aside. An untrusted node could otherwise claim all of it. */
-  readonly isUntrusted?: boolean;
   readonly from: number;
   readonly id: number;
 }

@@ -17,10 +17,10 @@ export type Mark = (state: string) => void;
 export type FuzzTarget = (data: Buffer, mark: Mark) => void | Promise<void>;
 
 /** The fuzzed code runs on node 1, and the input comes from node 2. */
-export const TRUSTED: ClusterNode = { id: 2, name: 'n2', address: 'n2', port: 7700 };
-export const UNTRUSTED: ClusterNode = { ...TRUSTED, isUntrusted: true };
+export const FULL_NODE: ClusterNode = { id: 2, name: 'n2', address: 'n2', port: 7700 };
+export const WORKER: ClusterNode = { ...FULL_NODE, isWorker: true };
 export const ROOTLESS: ClusterNode = {
-  ...TRUSTED,
+  ...FULL_NODE,
   owner: { uid: 1000, gid: 1000, userName: 'alice', groupName: 'users' },
 };
 /** A process of node 1 that runs on node 2, and that process's owner. */
@@ -152,7 +152,12 @@ export function gatedMessage<Message>(
   direction: Direction,
   sender: ClusterNode,
 ): Message | undefined {
-  const decoded = decodeMessage(`/krg.${call}`, direction, input.message(typeOf(call, direction)), sender);
+  const decoded = decodeMessage(
+    `/krg.${call}`,
+    direction,
+    input.message(typeOf(call, direction)),
+    sender.owner === undefined ? 'node' : 'other',
+  );
   return 'message' in decoded ? (decoded.message as Message) : undefined;
 }
 

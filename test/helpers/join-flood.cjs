@@ -14,7 +14,6 @@ const TERMINAL_ESCAPES = '\u001b[2J\u001b]0;root\u0007 PC-Teacher';
 void (async () => {
   const seed = { host, port: Number(port) };
   const server = await identifyServer(seed, Buffer.from(authority, 'base64url'), 'was named');
-  const client = createJoinClient(seed, server.value.caPem, () => undefined);
   const replyCounts = {};
   const requestJoin = (name) =>
     new Promise((resolve) => {
@@ -26,6 +25,7 @@ void (async () => {
         csr: 'none',
         mac: TERMINAL_ESCAPES,
       };
+      const client = createJoinClient(seed, server.value.caPem, () => undefined); // a connection for each request
       const replies = client.requestApproval(request);
       replies.on('data', ({ joined }) => joined !== null && resolve(joined.refusal.message));
       replies.on('error', ({ details }) => resolve(details));

@@ -12,8 +12,7 @@ const { Duplex } = require('node:stream');
 const { setTimeout: pause } = require('node:timers/promises');
 const tls = require('node:tls');
 const grpc = require('@grpc/grpc-js');
-const { Subchannel } = require('@grpc/grpc-js/build/src/subchannel');
-const { installStreamGuard } = require('../../dist/agent/cluster/rpc/grpc-streams');
+const { createGatedClient } = require('../../dist/agent/cluster/rpc/gate');
 const { FrameFilter } = require('../../dist/agent/cluster/rpc/frame-filter');
 const { createTlsServer } = require('../../dist/agent/cluster/rpc/handshake-limiter');
 const { installNodeWorkarounds } = require('../../dist/agent/cluster/rpc/node-workarounds');
@@ -28,7 +27,6 @@ const WINDOW_UPDATE = Buffer.from('00000408000000000000000001', 'hex');
 
 loadCertificateFilter(path.join(__dirname, '../../native/build'));
 installNodeWorkarounds();
-installStreamGuard();
 const pem = readFileSync(0);
 const server = createTlsServer({ cert: pem, key: pem });
 const address = () => ({ host: '127.0.0.1', port: server.address().port, rejectUnauthorized: false });
@@ -75,58 +73,23 @@ async function connectVerified() {
 }
 
 /** Answers each connection with `frames`, and reports the error of one gRPC call. */
-async function callScriptedServer(frames, cert = pem, channelOptions = {}) {
-  const options = { cert, key: pem, ALPNProtocols: ['h2'] };
+async function callScriptedServer(frames) {
+  const options = { cert: pem, key: pem, ALPNProtocols: ['h2'] };
   const scripted = tls.createServer(options, (socket) => socket.on('error', () => {}).write(frames, 'hex'));
   await once(scripted.listen(0, '127.0.0.1'), 'listening');
   const credentials = grpc.credentials.createSsl(null, null, null, { rejectUnauthorized: false });
-  const client = new grpc.Client(`127.0.0.1:${scripted.address().port}`, credentials, {
+  const client = createGatedClient('Peer', 'node', `127.0.0.1:${scripted.address().port}`, credentials, {
     'grpc.ssl_target_name_override': 'node',
-    ...channelOptions,
   });
-  client.makeUnaryRequest('/a/b', Buffer.from, String, '', ({ details }) => report(details));
+  client.locate({}, ({ details }) => report(`failed: ${details}`));
 }
 
 const ATTACKS = {
   earlyGoaway: () => callScriptedServer(SETTINGS + GOAWAY),
 
-  // Node.js itself would ignore the frame of an unknown type, and then handle the GOAWAY.
-  removedNode() {
-    const cert = presentChain('krg-node-2', '');
-    const frames = `${SETTINGS}000000fe0000000000${GOAWAY}`;
-    return callScriptedServer(frames, cert, { 'krg.sender': { unknownAt: 'address' } });
-  },
-
-  // Stands for any other state in which a connection seems ready, but opens no stream.
-  unusableConnection() {
-    Subchannel.prototype.createCall = () => {
-      throw new Error('unusable');
-    };
-    return callScriptedServer(SETTINGS);
-  },
-
   async falseIssuer() {
     presentChain('node', `extendedKeyUsage=1.2${'.1'.repeat(600)}`);
     report((await connectVerified()).getPeerCertificate().subject.CN);
-  },
-
-  // Reports how many of 70 calls, each with a connection of its own, a server can keep waiting.
-  async heldConnections() {
-    const silent = http2.createSecureServer({ cert: pem, key: pem });
-    await once(silent.listen(0, '127.0.0.1'), 'listening');
-    const credentials = grpc.credentials.createSsl(null, null, null, { rejectUnauthorized: false });
-    let waiting = 70;
-    for (let count = waiting; count > 0; count--) {
-      new grpc.Client(`127.0.0.1:${silent.address().port}`, credentials, {
-        'grpc.ssl_target_name_override': 'node',
-        'grpc.use_local_subchannel_pool': 1,
-        'krg.sender': { id: 2, isUntrusted: true },
-      }).makeUnaryRequest('/a/b', Buffer.from, String, '', () => waiting--);
-      const [stream] = await once(silent, 'stream');
-      stream.on('error', () => {});
-    }
-    for (let polls = 0; waiting > 64 && polls < 500; polls++) await pause(10);
-    report(waiting);
   },
 
   // Reports how many sessions survive, of which each was destroyed during the write of its SETTINGS frame.
@@ -184,12 +147,12 @@ const ATTACKS = {
   },
 
   // The consumer of each frame takes longer than a time slice, as a parser does with a flood.
-  async costlyData(senders) {
+  async costlyData() {
     const [count, clients] = [countPerTurn(), []];
     while (clients.length < CONNECTIONS) {
       clients.push(tls.connect(address()));
       const [socket] = await once(server, 'secureConnection');
-      new FrameFilter(socket, 'server', `attacker ${clients.length % Number(senders)}`).on('data', () => {
+      new FrameFilter(socket, 'server', { sharesReadSlice: true }).on('data', () => {
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 25);
         count();
       });

@@ -330,7 +330,7 @@ describe('a remembered machine', () => {
   });
 });
 
-test('sends no request to another cluster or to an untrusted node', async () => {
+test('sends no request to another cluster or to a worker', async () => {
   expect(await (await startJoin('m4', undefined, { authority: 'A'.repeat(43) })).completion).toMatchObject({
     error: {
       message: refusal('wrong-cluster', { host: '127.0.0.1', port, source: '--authority' }).message,
@@ -340,7 +340,7 @@ test('sends no request to another cluster or to an untrusted node', async () => 
   const self = { id: 2, name: 'n2', address: '127.0.0.1', port: at - 1 };
   const ownKeys = await issueNodeCertificate(
     ca,
-    { ...self, nodeId: 2, nodeName: 'n2', kind: { isUntrusted: true } },
+    { ...self, nodeId: 2, nodeName: 'n2', kind: { isWorker: true } },
     new Date(),
   );
   const tls = {

@@ -1,5 +1,5 @@
-// Tests the netboot image that `krgadm image` builds. The image first runs on this machine's kernel, as an
-// untrusted lab node that loses all its state. The image then boots in QEMU, from the network with a BIOS and
+// Tests the netboot image that `krgadm image` builds. The image first runs on this machine's kernel, as a
+// worker in a lab that loses all its state. The image then boots in QEMU, from the network with a BIOS and
 // from a USB stick with Secure Boot.
 //
 // Run these tests manually and before each release, with `npm run test:machines`.
@@ -10,7 +10,6 @@ import { startLab, type Lab } from '../helpers/lab';
 import { waitForBoot, login, machineFiles } from '../helpers/machines';
 import { eventually } from '../helpers/migration';
 import { nodeStates } from '../helpers/node-states';
-import { setUntrustedMode } from '../helpers/untrusted-opt-in';
 
 const FIRMWARE = '/usr/share/OVMF';
 const SCRIPTS = join(__dirname, '../../scripts');
@@ -55,6 +54,8 @@ const WIPE_STATE_SCRIPT =
 // shows in the output.
 const COUNT_SCRIPT =
   'n=1; for i in $(seq 50); do for j in $(seq 500); do n=$(((n * 1664525 + 1013904223) % 4294967296)); done; echo $i $n; sleep 0.1; done';
+
+const ADD_USER_SCRIPT = 'groupadd -f krg && useradd -m -G krg alice';
 
 const CLEAN_ENVIRONMENT = { cwd: '/', env: {} }; // this checkout does not exist inside the image
 
@@ -134,14 +135,8 @@ describeWith('the netboot image', BUILD_TOOLS, () => {
       };
       expect(await joinCluster()).toBe('new');
 
-      await setUntrustedMode(lab, 'n1', 'round-trip');
-      await run('n1', ['useradd', '-m', 'alice']);
-      const program = login(
-        lab,
-        'n1',
-        'alice',
-        `echo $$; exec krgrun --allow-untrusted --home sh -c '${COUNT_SCRIPT}'`,
-      );
+      await run('n1', ['sh', '-c', ADD_USER_SCRIPT]);
+      const program = login(lab, 'n1', 'alice', `echo $$; exec krgrun --home sh -c '${COUNT_SCRIPT}'`);
       const pid = (await program.waitForOutput(/^(\d+)\n/))[1] ?? '';
       await program.waitForOutput(/^5 /m);
       await run('n1', ['migrate', pid, '2']);
@@ -151,15 +146,9 @@ describeWith('the netboot image', BUILD_TOOLS, () => {
       const { code, stdout } = await program.result();
       const expected = await run('n2', ['sh', '-c', COUNT_SCRIPT]);
       expect({ code, stdout }).toEqual({ code: 0, stdout: `${pid}\n${expected}\n` });
-      const launched = login(
-        lab,
-        'n1',
-        'alice',
-        'krgrun --allow-untrusted --node 2 cat /proc/1/comm /etc/hostname',
-        {
-          stdin: '',
-        },
-      );
+      const launched = login(lab, 'n1', 'alice', 'krgrun --node 2 cat /proc/1/comm /etc/hostname', {
+        stdin: '',
+      });
       expect(await launched.result()).toMatchObject({ code: 0 });
 
       await run('n2', ['sh', '-c', WIPE_STATE_SCRIPT]);
@@ -193,11 +182,20 @@ describeWith('the netboot image', BUILD_TOOLS, () => {
     afterAll(() => lab.stop());
 
     test(
-      'boots from the network, joins, and keeps its node ID across an image update',
+      "boots from the network, runs a user's program, and keeps its node ID across an image update",
       async () => {
         const machine = start('-machine q35 -boot n -device virtio-net-pci,netdev=lan,mac=52:54:00:99:00:01');
         await approveJoin(lab, 'krg-990001');
         await awaitNodeState(lab, 2);
+        await lab.output('n1', ['sh', '-c', ADD_USER_SCRIPT]);
+        // The PC has no account for the user. Only the emulated machine's kernel has this argument.
+        const program =
+          'krgrun --node krg-990001 sh -c "id -un; grep -c krg.authority= /proc/cmdline; echo saved >result"';
+        const script = `cd && ${program} && cat result`;
+        const ran = await lab.exec('n1', ['runuser', '-u', 'alice', '--', 'sh', '-c', script], {
+          timeoutMs: BOOT_TIMEOUT_MS,
+        });
+        expect(ran).toMatchObject({ code: 0, stdout: 'alice\n1\nsaved\n' });
         makeImage('/etc/debian_version');
         await installImage();
         const updated = await lab.exec('n1', ['krgadm', 'netboot', 'update'], { timeoutMs: BOOT_TIMEOUT_MS });

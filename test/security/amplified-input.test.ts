@@ -1,4 +1,4 @@
-// Tests that a bounded number of bytes from an untrusted node or a user's process cannot become an unbounded
+// Tests that a bounded number of bytes from a user's process cannot become an unbounded
 // number of objects, queued frames or stored characters in the agent.
 import { mkdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Writer } from 'protobufjs/minimal';
-import { filterChange } from '../../agent/cluster/rpc/untrusted-filter';
 import { completeImages, MANIFEST_FILE, unsharedBytes, type Manifest } from '../../agent/checkpoint/store';
 import { ManifestReceiver } from '../../agent/migration/common/tree-manifest';
 import { serveRecalls } from '../../agent/migration/home/recalls';
@@ -172,15 +171,6 @@ describe('stored values', () => {
     const validate = (length: number): unknown =>
       validateMessage(type, { [name]: new Array(length).fill({}) });
     expect([validate(limit), validate(limit + 1)]).toEqual([undefined, `${name} has too many entries`]);
-  });
-
-  test('a row of a watch update keeps no long lists', () => {
-    const nodes = new Array<number>(500).fill(1);
-    const row = { pid: (2 << 16) + 5, node: 2, args: new Array(200).fill('ab'), allow: nodes, deny: nodes };
-    const change = { processes: [row], entries: [], migrations: [] };
-    expect(
-      filterChange({ id: 2, isUntrusted: true } as never, change as never, new Map()).processes,
-    ).toMatchObject([{ args: [], allow: [1], deny: [1] }]);
   });
 
   test("the index of a task's delta is not parsed if it has more values than runs could have", () => {

@@ -1,8 +1,6 @@
-// Tests that a peer cannot crash the agent with HTTP/2 streams that grpc-js does not expect. n1 is the victim. n2
-// attacks as a machine without a certificate, and as an untrusted node.
-import { eventually } from '../helpers/eventually';
+// Tests that a peer cannot crash the agent with HTTP/2 streams that it resets at the join port. n1 is the victim,
+// and n2 is a machine without a certificate.
 import { startLab, type Lab } from '../helpers/lab';
-import { joinNode } from '../helpers/join-command';
 
 // Sends requests for an unknown method, and resets the last one. While writing the first replies, the
 // server postpones the remaining frames, and then processes the last request together with the reset.
@@ -22,16 +20,6 @@ for attempt in range(200):
         link.sendall(frames)
         time.sleep(0.005)`;
 
-// Takes the place of n2's agent. Answers each call with a pushed stream that fails, and then fails the call.
-const SERVER = `const { readFileSync } = require('node:fs');
-const [cert, key] = ['cert', 'key'].map((name) => readFileSync('/etc/krg/tls/' + name + '.pem'));
-const ignore = () => undefined;
-require('node:http2').createSecureServer({ cert, key }).on('stream', (stream, headers) =>
-  stream.on('error', ignore).pushStream({ ':path': '/' }, (_error, pushed) => setTimeout(() => {
-    pushed.on('error', ignore).close(2);
-    setTimeout(() => (stream.close(2), console.log('pushed', headers[':path'])));
-  }))).listen(7700);`;
-
 let lab: Lab;
 
 const findAgent = (): Promise<string> => lab.output('n1', ['pgrep', '-ox', 'krgd']);
@@ -48,27 +36,3 @@ test('survives a client that resets a request before the request is rejected', a
   await lab.output('n1', ['krgadm', 'nodes']);
   expect(await findAgent()).toBe(agentPid);
 }, 60_000);
-
-test('survives a stream that the server of an untrusted node pushes and resets', async () => {
-  const agentPid = await findAgent();
-  await joinNode(lab, 'n2', '--untrusted');
-  const freePort = `kill -9 $(pgrep -ox krgd); while [ -n "$(ss -Htln sport 7700)" ]; do
-    kill -9 $(pgrep -x krg-dispatch) 2>/dev/null; sleep 0.05; done; exec "$0" -e "$1"`;
-  const server = lab.spawn('n2', ['bash', '-c', freePort, process.execPath, SERVER], { cwd: '/' });
-  let hasPushed = false;
-  server.waitForOutput(/^pushed .*Log$/m, 60_000).then(
-    () => (hasPushed = true),
-    () => undefined,
-  );
-  try {
-    await eventually(
-      () => lab.exec('n1', ['krgadm', 'log']),
-      ({ code }) => hasPushed || code !== 0,
-      60_000,
-    );
-    await lab.output('n1', ['krgadm', 'log']);
-    expect(await findAgent()).toBe(agentPid);
-  } finally {
-    server.kill('SIGKILL');
-  }
-}, 120_000);

@@ -1,15 +1,9 @@
 // Tests that no peer aborts the agent with an HTTP/2 frame of the wrong size. The lab tests fail without the
 // frame filter only if Node.js uses nghttp2 before 1.68.1.
-import { once } from 'node:events';
-import http2 from 'node:http2';
-import { Socket, type AddressInfo } from 'node:net';
-import { connect, createServer } from 'node:tls';
-import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
+import { Socket } from 'node:net';
 import { createFrameCheck, FrameFilter } from '../../agent/cluster/rpc/frame-filter';
-import { installStreamGuard } from '../../agent/cluster/rpc/grpc-streams';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { eventually } from '../helpers/eventually';
-import { parseJoinCommand } from '../helpers/join-command';
 import { startLab, type Lab } from '../helpers/lab';
 import type { CommandResult } from '../helpers/running';
 
@@ -74,48 +68,38 @@ test('closes a connection whose session has stopped reading', () => {
   }
 });
 
-// Node.js itself ignores a frame of an unknown type, and would report the settings in the same TLS record.
-// `krgadm doctor` reads the certificate first.
-test.each([false, true])(
-  'a client disconnects from an untrusted node that sends an unknown frame (certificate read: %s)',
-  async (isRead) => {
-    installStreamGuard();
-    const authority = await createAuthority('cluster', new Date());
-    const identity = {
-      nodeId: 2,
-      nodeName: 'n2',
-      address: '127.0.0.1',
-      port: 7700,
-      kind: { isUntrusted: true },
-    } as const;
-    const { certPem: cert, keyPem: key } = await issueNodeCertificate(authority, identity, new Date());
-    const frames = Buffer.concat([Buffer.of(0, 0, 0, SETTINGS, 0, 0, 0, 0, 0), frame(0xfe, 0, 0)]);
-    const server = createServer({ cert, key }, (peer) =>
-      peer
-        .on('error', () => undefined)
-        .resume()
-        .write(frames),
-    );
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    const socket = connect({
-      host: '127.0.0.1',
-      port: (server.address() as AddressInfo).port,
-      rejectUnauthorized: false,
-    });
-    await once(socket, 'secureConnect');
-    if (isRead) socket.getPeerX509Certificate();
-    const session = http2
-      .connect('https://n2', { createConnection: () => socket })
-      .on('error', () => undefined);
-    const outcome = await new Promise((resolve) => {
-      socket.once('close', () => resolve('closed'));
-      session.once('remoteSettings', () => resolve('parsed'));
-    });
-    socket.destroy();
-    server.close();
-    expect(outcome).toBe('closed');
-  },
-);
+test.each([
+  ['never closes its half', (filter: FrameFilter) => filter.end()],
+  ['reads nothing', (filter: FrameFilter) => filter.write('frame')],
+])('closes the connection of a peer that %s', async (_title, act) => {
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate'] });
+  try {
+    const socket = Object.assign(new Socket(), { write: () => false, end: () => socket });
+    act(new FrameFilter(socket, 'server'));
+    await new Promise(setImmediate);
+    expect(socket.destroyed).toBe(false);
+    jest.runOnlyPendingTimers();
+    expect(socket.destroyed).toBe(true);
+  } finally {
+    jest.useRealTimers();
+  }
+});
+
+test('queues blocks while the session does not read, and not one object for each read', async () => {
+  const socket = Object.assign(new Socket(), { _read: () => undefined });
+  const filter = new FrameFilter(socket, 'server');
+  const sent = frame(DATA, 0, 8192);
+  for (const byte of sent) {
+    socket.push(Buffer.of(byte));
+    await new Promise(setImmediate);
+  }
+  const chunks: Buffer[] = [];
+  filter.on('data', (chunk: Buffer) => chunks.push(chunk));
+  while (Buffer.concat(chunks).length < sent.length) await new Promise(setImmediate);
+  filter.destroy();
+  expect(Buffer.concat(chunks)).toEqual(sent);
+  expect(chunks.length).toBeLessThan(8);
+});
 
 const PRELUDE = `
 import socket, ssl, struct, sys, time
@@ -129,11 +113,10 @@ def connect(port):
     peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
     return peer`;
 
-/** argv: a port and optionally a directory with a certificate, or the path of a Unix socket. */
+/** argv: a port, or the path of a Unix socket. */
 const ATTACK = `${PRELUDE}
 fields = [b':method', b'POST', b':scheme', b'https', b':path', b'/x', b':authority', b'a', b'content-type', b'application/grpc']
 block = b''.join(b'\\0' * (1 - at % 2) + bytes([len(text)]) + text for at, text in enumerate(fields))
-for directory in sys.argv[2:]: context.load_cert_chain(directory + '/cert.pem', directory + '/key.pem')
 for attempt in range(8):
     if sys.argv[1].isdigit(): peer = connect(int(sys.argv[1]))
     else: peer = socket.socket(socket.AF_UNIX); peer.connect(sys.argv[1])
@@ -152,30 +135,6 @@ for stream in range(1, 400, 2):
 peer.sendall(frame(6, 0, 0, b'all sent')); received = b''
 while b'all sent' not in received: received += peer.recv(4096) or sys.exit('disconnected')`;
 
-// Leaves the streams of failed calls open, each with 1024 undelivered messages. Together those would fill the heap.
-const UNDELIVERED = `${PRELUDE}
-fields = [b':method', b'POST', b':scheme', b'http', b':path', b'/krg.Local/Nodes', b':authority', b'a', b'content-type', b'application/grpc']
-block = b''.join(b'\\0' * (1 - at % 2) + bytes([len(text)]) + text for at, text in enumerate(fields))
-peers = [socket.socket(socket.AF_UNIX) for count in range(30)]
-for peer in peers:
-    peer.connect('/run/krg/krgd.sock'); peer.sendall(PREFACE); replies = peer.makefile('rb')
-    for stream in range(1, 200, 2):
-        peer.sendall(frame(1, 4, stream, block) + frame(0, 0, stream, bytes(5 * 1024)))
-        while True:
-            size, kind, flags, source = struct.unpack('>IBBI', b'\\0' + replies.read(9)); replies.read(size)
-            if kind == 4 and flags == 0: peer.sendall(frame(4, 1, 0, b''))
-            if source == stream and kind in (1, 3): break`;
-
-// Prints the type of the first frame that answers a call with a header of 4 kB.
-const LONG_HEADER = `${PRELUDE}
-fields = [b':method', b'POST', b':scheme', b'http', b':path', b'/krg.Local/Nodes', b':authority', b'a', b'content-type', b'application/grpc']
-block = b''.join(b'\\0' * (1 - at % 2) + bytes([len(text)]) + text for at, text in enumerate(fields + [b'grpc-message', b'x' * 100] * 40))
-peer = socket.socket(socket.AF_UNIX); peer.connect('/run/krg/krgd.sock'); replies = peer.makefile('rb')
-peer.sendall(PREFACE + frame(1, 4, 1, block) + frame(0, 1, 1, bytes(5)))
-while True:
-    size, kind, flags, source = struct.unpack('>IBBI', b'\\0' + replies.read(9)); replies.read(size)
-    if source == 1 and kind in (1, 3): print('reset' if kind == 3 else 'served'); break`;
-
 const RESETS = `${PRELUDE}
 for attempt in range(100):
     peer = connect(7701); peer.sendall(PREFACE + frame(8, 0, 0, bytes(4))); peer.close()`;
@@ -186,15 +145,11 @@ describe('the agent', () => {
   beforeAll(async () => {
     lab = await startLab({ nodes: 2, bare: true });
     await lab.output('n1', ['krgadm', 'init']);
-    const { argv, token } = parseJoinCommand(
-      await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted']),
-    );
-    await lab.output('n2', argv, { stdin: token });
+    await lab.output('n1', ['krgadm', 'token', 'create']);
   });
   afterAll(() => lab.stop());
 
   test.each([
-    ['an untrusted node', 'n2', [], ['7700', '/etc/krg/tls']],
     ['an unauthenticated peer', 'n2', [], ['7701']],
     ['a local user', 'n1', setprivFor(ATTACKER), ['/run/krg/krgd.sock']],
   ])('survives a short frame from %s', async (_name, node, prefix, target) => {
@@ -211,19 +166,6 @@ describe('the agent', () => {
     expect(await asUser(['/usr/bin/python3', '-c', RESET_CALLS])).toMatchObject({ code: 0 });
     expect((await asUser(['checkpoint', '65599'])).stderr).toMatch(/no process 65599/);
   });
-
-  test('resets a stream with a long header', async () => {
-    const argv = [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', LONG_HEADER];
-    expect(await lab.output('n1', argv, { cwd: '/' })).toBe('reset');
-  });
-
-  test('keeps no undelivered messages of calls that have ended', async () => {
-    const argv = [...setprivFor(ATTACKER), '/usr/bin/python3', '-c', UNDELIVERED];
-    const agentPid = (): Promise<string> => lab.output('n1', ['pgrep', '-xo', 'krgd']);
-    const before = await agentPid();
-    expect(await lab.exec('n1', argv, { cwd: '/', timeoutMs: 170_000 })).toMatchObject({ code: 0 });
-    expect(await agentPid()).toBe(before);
-  }, 180_000);
 
   test('closes a connection that is reset immediately after a protocol error', async () => {
     const countSockets = async (): Promise<number> =>

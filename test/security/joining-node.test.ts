@@ -1,5 +1,5 @@
 // Tests that a join token stays out of every command's arguments, and that a node that joins the cluster takes
-// no settings from an untrusted node. n2 is untrusted, and has the lowest ID of the nodes that are online when
+// no settings from a worker. n2 is a worker, and has the lowest ID of the nodes that are online when
 // n4 joins. Also tests the warning of `krgadm install`. The tests run in order.
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
@@ -33,7 +33,7 @@ test('refuses a token among the arguments of krgadm or of an ancestor', async ()
 });
 
 test('prints a join command that gives the token to no program as an argument', async () => {
-  const line = await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted']);
+  const line = await lab.output('n1', ['krgadm', 'token', 'create', '--worker']);
   // Like sudo and ssh, the function takes the command as its arguments.
   const script = `wrapper() { echo "arguments: $*"; "$@"; }\nwrapper ${line}\n`;
   const output = await lab.output('n2', ['bash'], { stdin: script });
@@ -41,7 +41,7 @@ test('prints a join command that gives the token to no program as an argument', 
   expect(output).toContain('Joined the cluster: n2');
 }, 120_000);
 
-test('copies the rules for automatic migration from a trusted node', async () => {
+test('copies the rules for automatic migration from a full node', async () => {
   await join('n3', 'n1');
   await eventually(
     () => lab.exec('n1', ['krgadm', 'ca', 'move', 'n3']),

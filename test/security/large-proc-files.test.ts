@@ -11,7 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { serialize } from 'node:v8';
 import { ProcessListing } from '../../agent/api/processes/listing';
 import { ViewSource } from '../../agent/api/procfs/node-view';
-import { isMemoryScarce } from '../../agent/cluster/rpc/heap-guard';
+import { isMemoryScarce } from '../../agent/platform/daemon/heap-usage';
 import { cacheLinks, DescriptorIndex } from '../../agent/migration/preflight/descriptor-index';
 import { kernelFilesReason } from '../../agent/migration/preflight/kernel-files';
 import { sharedResourceReason } from '../../agent/migration/preflight/shared-resources';
@@ -36,9 +36,8 @@ import type { RefusalError } from '../../proto/errors';
 import { scratchDirectory } from '../helpers/scratch';
 
 jest.setTimeout(60_000);
-// heap-guard.test.ts fills a real heap.
-jest.mock<object>('../../agent/cluster/rpc/heap-guard', () => ({
-  ...jest.requireActual<object>('../../agent/cluster/rpc/heap-guard'),
+jest.mock<object>('../../agent/platform/daemon/heap-usage', () => ({
+  ...jest.requireActual<object>('../../agent/platform/daemon/heap-usage'),
   isMemoryScarce: jest.fn(() => false),
 }));
 

@@ -1,36 +1,35 @@
 // Tests that a call is authorized in the same turn of the event loop in which its handler runs. A caller can
 // delay its own calls in the agent's fair queue until a migration has changed the roles of the nodes. Also
-// tests that the scans which a trusted node has abandoned do not pile up.
+// tests that the scans which a node has abandoned do not pile up.
 import { status } from '@grpc/grpc-js';
 import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
-import type { MemberKind } from '../../agent/cluster/rpc/member-names';
 import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
 import { eventually } from '../helpers/eventually';
 import { callUnary, methodsOf, openSession, serveStubAgent } from '../helpers/peer-server';
 import { freePort } from '../helpers/free-port';
 
-const TRUSTED_SOURCE = 3;
-const PID = (TRUSTED_SOURCE << 16) + 100;
+const SOURCE = 3;
+const PID = (SOURCE << 16) + 100;
 const authority = createAuthority('test', new Date());
 
-async function tlsOf(nodeId: number, kind: MemberKind = {}): Promise<TlsFiles> {
-  const node = { nodeId, nodeName: `n${nodeId}`, address: '127.0.0.1', kind };
+async function tlsOf(nodeId: number): Promise<TlsFiles> {
+  const node = { nodeId, nodeName: `n${nodeId}`, address: '127.0.0.1' };
   const { certPem, keyPem } = await issueNodeCertificate(await authority, node, new Date());
   return { ca: Buffer.from((await authority).certPem), cert: Buffer.from(certPem), key: Buffer.from(keyPem) };
 }
 
-test("takes no manifest from an untrusted node for another node's migration that starts while the call is queued", async () => {
+test("takes no manifest from a node for another node's migration that starts while the call is queued", async () => {
   let incoming: { readonly source: number } | undefined;
   const arrived = jest.fn();
   const parts = {
     incomingMigrations: { expected: () => incoming, arrived },
     remoteTrees: { liveNodeOf: () => undefined },
     // Stands for the Prepare call of the home node, which the agent serves between two calls of the queue.
-    requests: { localLog: () => ((incoming = { source: TRUSTED_SOURCE }), {}) },
+    requests: { localLog: () => ((incoming = { source: SOURCE }), {}) },
   };
   const port = await freePort();
   const server = await serveStubAgent(port, await tlsOf(1), parts, () => undefined);
-  const session = openSession(port, await tlsOf(2, { isUntrusted: true }));
+  const session = openSession(port, await tlsOf(2));
   const call = (method: string, request: object): ReturnType<typeof callUnary> =>
     callUnary(session, `/krg.Peer/${method}`, methodsOf('Peer')[method]?.requestSerialize(request) as Buffer);
   try {
@@ -43,7 +42,7 @@ test("takes no manifest from an untrusted node for another node's migration that
   }
 });
 
-test('runs only a few scans of a trusted node at once, and drops the canceled ones that are waiting', async () => {
+test('runs only a few scans of a node at once, and drops the canceled ones that are waiting', async () => {
   const scans = Promise.withResolvers<[]>();
   const list = jest.fn(() => scans.promise);
   const localLog = jest.fn(() => ({}));

@@ -60,7 +60,7 @@ test('refuses a second connection from the address and port of an open connectio
   const accepted: Socket[] = [];
   const accept = (socket: Socket): void => {
     accepted.push(socket);
-    server.accept(Object.assign(socket, { getPeerCertificate: () => ({}) }) as TLSSocket, { id: 2 });
+    server.accept(Object.assign(socket, { getPeerCertificate: () => ({}) }) as TLSSocket, 'node');
   };
   let localPort = 0;
   for (const host of ['127.0.0.1', '127.0.0.2']) {

@@ -3,10 +3,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { ProcessClaims } from '../../agent/cluster/rpc/process-claims';
 import { ServerBarrier } from '../../agent/migration/sandbox/file-barrier';
 import { FileServers } from '../../agent/migration/sandbox/file-servers';
-import { homeOf } from '../../proto/pid';
 import { scratchDirectory } from '../helpers/scratch';
 
 jest.setTimeout(120_000);
@@ -16,7 +14,6 @@ const collectGarbage = runInNewContext('gc') as () => void;
 const [ROUNDS, WAITS_PER_ROUND] = [20, 1000];
 const MAX_BYTES_PER_WAIT = 50; // a promise with one reaction takes about 100 bytes
 const NEVER = new Promise<never>(() => undefined);
-const PID = 1_000_005;
 const scratch = scratchDirectory();
 const keepAlive = setInterval(() => undefined, 1000);
 
@@ -43,12 +40,4 @@ test.each([
   fileServers['servers'].set('key', server as never);
   const wait = (): Promise<unknown> => fileServers.passBarriers(2, 1000, 1);
   expect(await retainedBytesPerWait(wait)).toBeLessThan(MAX_BYTES_PER_WAIT);
-});
-
-test('a claim that a silent home node has not confirmed retains no memory', async () => {
-  const claims = new ProcessClaims(
-    () => [{ id: homeOf(PID) }] as never,
-    () => NEVER,
-  );
-  expect(await retainedBytesPerWait(() => claims.confirm(2, [PID], 1))).toBeLessThan(MAX_BYTES_PER_WAIT);
 });

@@ -107,12 +107,9 @@ test('completes a burst of handshakes, but only four in one turn of the event lo
   expect(Number(await attack('handshakeBurst'))).toBeLessThanOrEqual(4);
 });
 
-test.each([1, 100])(
-  'delivers all data of costly connections from %d senders, but reads few in one turn',
-  async (senders) => {
-    expect(Number(await attack('costlyData', String(senders)))).toBeLessThanOrEqual(2);
-  },
-);
+test('delivers all data of costly connections, but reads few in one turn', async () => {
+  expect(Number(await attack('costlyData'))).toBeLessThanOrEqual(2);
+});
 
 test('a half-open client closes its connection if the server keeps sending after close_notify', async () => {
   expect(await attack('floodAfterClose')).toBe('data after the end of TLS');
@@ -122,21 +119,10 @@ test("a client survives a crafted certificate beside the server's own", async ()
   expect(await attack('falseIssuer')).toBe('node');
 });
 
-test('keeps at most 64 outgoing connections to an untrusted node', async () => {
-  expect(await attack('heldConnections')).toBe('64');
-});
-
 test('frees closed HTTP/2 sessions whose settings the peer has not acknowledged', async () => {
   expect(Number(await attack('unacknowledgedSettings'))).toBeLessThan(5); // of 30
 });
 
-test.each([
-  ['earlyGoaway', 'closed the connection after the handshake'],
-  ['unusableConnection', 'unusable'],
-])('a call fails, and is not retried forever, in the attack %s', async (name, error) => {
-  expect(await attack(name)).toContain(error);
-});
-
-test("filters the frames of a removed node that presents a trusted node's name", async () => {
-  expect(await attack('removedNode')).toContain('No connection established');
+test('a call fails, and is not retried forever, if the server stops during the handshake', async () => {
+  expect(await attack('earlyGoaway')).toMatch(/^failed: /);
 });

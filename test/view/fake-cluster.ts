@@ -459,6 +459,7 @@ function fakeNode(index: number, nodes: number): NodeStatus__Output {
       guestLoad: 0,
       uid: 0,
       untrusted: false,
+      worker: false,
       bootId: '',
       mac: '',
       labels: [],

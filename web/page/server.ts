@@ -125,7 +125,7 @@ export async function followFeed(
     try {
       await pollFeed(onMessage, () => onStateChange('live'), stop);
     } catch (error) {
-      // Never reload the page automatically: an untrusted program may now be listening on the port.
+      // Never reload the page automatically: another user's program may now be listening on the port.
       if (error instanceof ServerGoneError) return onStateChange('ended');
       if (!document.hidden) onStateChange('lost');
     } finally {

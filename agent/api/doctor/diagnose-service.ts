@@ -5,7 +5,7 @@ import type { handleUnaryCall } from '@grpc/grpc-js';
 import type { Diagnosis } from '../../../proto';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import { unaryFrom } from '../../cluster/rpc/handlers';
-import { isTrustedKind, type ClusterNode } from '../../cluster/rpc/member-names';
+import { isFullNode, type ClusterNode } from '../../cluster/rpc/member-names';
 import { clientContext } from '../../cluster/rpc/peer-client';
 import { isCertificateOf, probe } from '../../cluster/rpc/probe';
 import { agentVersion } from '../../platform/daemon/version';
@@ -36,7 +36,7 @@ export function diagnoseHandler({ identity, peers }: Dependencies): handleUnaryC
     const result = pending.get(node.id) ?? connectBack(node).finally(() => pending.delete(node.id));
     pending.set(node.id, result);
     const returnFailure = await result;
-    const accounts = isTrustedKind(caller) && peers.self.owner === undefined ? readAccounts() : {};
+    const accounts = isFullNode(caller) && peers.self.owner === undefined ? readAccounts() : {};
     return { version, receivedMs, returnFailure, ...accounts, repliedMs: Date.now() };
   });
 }

@@ -57,7 +57,7 @@ export interface DiskFacts {
 export interface MachineFacts extends DoctorRequest {
   readonly nowMs: number;
   readonly isRoot: boolean;
-  /** False for an untrusted node and for any rootless agent. */
+  /** False for a worker and for any rootless agent. */
   readonly isTrusted: boolean;
   readonly hasSystemd: boolean;
   /** The installed version of krg. The running agent may be older. */

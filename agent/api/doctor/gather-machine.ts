@@ -9,7 +9,7 @@ import type { DoctorRequest } from '../../../proto/doctor-report';
 import { refusal } from '../../../proto/errors';
 import { SYSTEM_CONFIG_FILES, userDirectory } from '../../../proto/user-directory';
 import { Identity } from '../../cluster/rpc/identity';
-import { commonNameIn, isTrustedKind, memberOf } from '../../cluster/rpc/member-names';
+import { commonNameIn, isFullNode, memberOf } from '../../cluster/rpc/member-names';
 import { isCertificateOf, probe } from '../../cluster/rpc/probe';
 import { findCacheProblem } from '../../migration/sandbox/server-caches';
 import { parseConfig, withUserPaths, type Config } from '../../platform/config/config';
@@ -79,7 +79,7 @@ export async function gatherMachine(
     ...request,
     nowMs: Date.now(),
     isRoot: process.geteuid?.() === 0,
-    isTrusted: !request.isRootless && typeof identity === 'object' && isTrustedKind(identity.kind),
+    isTrusted: !request.isRootless && typeof identity === 'object' && isFullNode(identity.kind),
     hasSystemd: existsSync('/run/systemd/system'),
     version: agentVersion(),
     kernel: {

@@ -121,7 +121,7 @@ function callDiagnose(socket: TLSSocket): Promise<PeerAnswer | CallFailure> {
 // The clock skew is computed as in NTP (RFC 5905, section 8).
 function decodeAnswer(frame: Buffer, sentMs: number, returnedMs: number): PeerAnswer | CallFailure {
   const bytes = frame.subarray(GRPC_HEADER_BYTES);
-  const decoded = decodeMessage(DIAGNOSE_PATH, 'response', bytes, { unknownAt: '' });
+  const decoded = decodeMessage(DIAGNOSE_PATH, 'response', bytes, 'other');
   if ('problem' in decoded) return 'invalid-answer';
   const { version, receivedMs, repliedMs, returnFailure, users, groups } =
     decoded.message as Diagnosis__Output;

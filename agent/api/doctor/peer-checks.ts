@@ -237,7 +237,7 @@ function checkAccounts(
   { sameId, sameName }: { readonly sameId: DescribeMismatch; readonly sameName: DescribeMismatch },
 ): Outcome[] {
   if (!facts.isTrusted && facts.peers.some(({ answer }) => answer !== undefined))
-    return [skipped('nodes do not show their accounts to untrusted nodes or rootless agents')];
+    return [skipped('nodes do not show their accounts to workers or rootless agents')];
   const byId = new Map(facts.accounts[kind].map((account) => [account.uid, account]));
   const byName = new Map(facts.accounts[kind].map((account) => [account.name, account]));
   const compare = (theirs: Account): Outcome[] => {

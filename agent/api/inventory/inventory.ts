@@ -5,7 +5,7 @@ import * as v from 'valibot';
 import type { Inventory as InventoryMessage, InventoryList } from '../../../proto';
 import { execFile } from '../../platform/linux/child-process';
 import { dropPrivilegesPrefix } from '../../platform/linux/unprivileged';
-import { isTrustedKind, type MemberKind } from '../../cluster/rpc/member-names';
+import { isFullNode, type MemberKind } from '../../cluster/rpc/member-names';
 import type { Peers } from '../../cluster/rpc/peers';
 
 const CACHE_TTL_MS = 600_000;
@@ -56,7 +56,7 @@ export class Inventory {
   /** Returns this node's inventory for a member. Only trusted nodes see the user accounts. */
   async shownTo(caller: MemberKind | undefined): Promise<InventoryMessage> {
     const inventory = await this.ofLocalNode();
-    return caller !== undefined && isTrustedKind(caller) ? inventory : { ...inventory, users: [] };
+    return caller !== undefined && isFullNode(caller) ? inventory : { ...inventory, users: [] };
   }
 
   /** Returns the inventories of all reachable nodes, and the names of the nodes whose call failed. */

@@ -13,7 +13,7 @@ import type {
 } from '../../../proto';
 import type { Balancer } from '../../scheduling/balancing/balancer';
 import { sliceHistory } from '../../scheduling/balancing/load-history';
-import { isTrustedKind, type ClusterNode } from '../../cluster/rpc/member-names';
+import { type ClusterNode } from '../../cluster/rpc/member-names';
 import type { PeerCallName, PeerReply, PeerRequest } from '../../cluster/rpc/peer-client';
 import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
@@ -64,13 +64,12 @@ export abstract class ClusterRequests {
         isAlive(node) ? LIST_TIMEOUT_MS : SUSPECT_TIMEOUT_MS,
       ),
     ]);
-    const rowsOf = (isTrusted: boolean): Process[] =>
-      replies.flatMap(({ node, reply }) => (isTrustedKind(node) === isTrusted ? reply.processes : []));
-    const trustedRows = [...local, ...rowsOf(true)];
-    const processes = dropStalePlaceholders([
-      ...trustedRows,
-      ...dropContradicted(rowsOf(false), trustedRows),
-    ]);
+    const rowsOf = (isRootless: boolean): Process[] =>
+      replies.flatMap(({ node, reply }) =>
+        (node.owner !== undefined) === isRootless ? reply.processes : [],
+      );
+    const nodeRows = [...local, ...rowsOf(false)];
+    const processes = dropStalePlaceholders([...nodeRows, ...dropContradicted(rowsOf(true), nodeRows)]);
     return {
       processes: processes.sort((left, right) => (left.pid ?? 0) - (right.pid ?? 0)),
       unreachable,
@@ -176,10 +175,10 @@ export abstract class ClusterRequests {
   }
 }
 
-// Drops a restricted member's row for a PID that a trusted node reports as running. A signal to that PID would
-// reach the trusted node's process.
-function dropContradicted(rows: readonly Process[], trustedRows: readonly Process[]): Process[] {
-  const livePids = new Set(trustedRows.filter(({ state }) => state !== 'F').map(({ pid }) => pid));
+// Drops a rootless agent's row for a PID that a node reports as running. A signal to that PID would
+// reach that node's process.
+function dropContradicted(rows: readonly Process[], nodeRows: readonly Process[]): Process[] {
+  const livePids = new Set(nodeRows.filter(({ state }) => state !== 'F').map(({ pid }) => pid));
   return rows.filter(({ pid }) => !livePids.has(pid));
 }
 

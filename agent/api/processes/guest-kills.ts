@@ -119,7 +119,7 @@ export class GuestKills {
     const node = homeNode(target) ?? originOf(guest);
     const isHome = node === guest.home || node === originOf(guest);
     const isForkedElsewhere =
-      isGuestRangePid(target, node) && node !== peers.self.id && peers.isTrusted(node);
+      isGuestRangePid(target, node) && node !== peers.self.id && !peers.isRootless(node);
     return isHome || isForkedElsewhere ? { node, isHome } : undefined;
   }
 

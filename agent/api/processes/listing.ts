@@ -14,7 +14,7 @@ import type { RootAgentContext } from '../../root-context';
 import type { EnclosingGuest } from '../../migration/trees/guests';
 import type { PostcopyClient } from '../../migration/target/postcopy-client';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
-import { isForkedByGuest } from '../../cluster/rpc/process-claims';
+import { isForkedByGuest } from '../../../proto/pid';
 import type { DirectSignals } from '../../migration/source/direct-signals';
 import type { FrozenTree, FrozenTrees } from '../../migration/source/frozen-trees';
 import { processRelationsOf, clusterVisiblePid } from '../../migration/trees/process-relations';

@@ -16,7 +16,6 @@ import {
 } from '../../../proto';
 import { detachedPrefix } from '../../../proto/detach';
 import { failure, formatRefusal, refusal, refuse, refused, withContext } from '../../../proto/errors';
-import type { NamedMember } from '../../cluster/rpc/member-names';
 import { refusalIn, toRefusalMessage } from '../../cluster/rpc/peer-client';
 import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import type { Coordinator } from '../../migration/home/coordinator';
@@ -56,15 +55,13 @@ export class MigrationRequests implements Migrator {
 
   /**
    * Migrates a process or task of any home node. Failures are returned as a refusal in the reply.
-   *
-   * @param caller the member that sent the request, unless the request comes from this node
    */
-  async migrate(request: MigrateRequest__Output, caller?: NamedMember): Promise<MigrateReply> {
+  async migrate(request: MigrateRequest__Output): Promise<MigrateReply> {
     const { peers } = this.agent;
     try {
       const home = this.findHomeNode(request.pid);
       if (!home.ok) return { refusal: toRefusalMessage(home.error) };
-      if (home.value === peers.self.id) return await this.migrateAtHome(request, caller);
+      if (home.value === peers.self.id) return await this.migrateAtHome(request);
       const answer = await peers.call(home.value, 'Migrate', request, MIGRATE_TIMEOUT_MS);
       return answer.ok ? { ...answer.value } : { refusal: toRefusalMessage(answer.error) };
     } catch (error) {
@@ -124,14 +121,11 @@ export class MigrationRequests implements Migrator {
     return nodes.some(({ id }) => id === home) ? ok(home) : refuse('home-not-in-cluster', { pid, home });
   }
 
-  private async migrateAtHome(request: MigrateRequest__Output, caller?: NamedMember): Promise<MigrateReply> {
+  private async migrateAtHome(request: MigrateRequest__Output): Promise<MigrateReply> {
     const { pid } = request;
     const refusal = await this.checkMigrationRequest(request);
     if (refusal !== undefined) return { refusal: toRefusalMessage(refusal) };
-    const { peers } = this.agent;
-    const isUntrusted = caller?.isUntrusted === true && caller.id !== peers.self.id;
-    const reason = formatReason(request, isUntrusted ? peers.name(caller.id) : undefined);
-    const fullRequest = { ...request, reason };
+    const fullRequest = { ...request, reason: formatReason(request) };
     if (this.isTask(pid)) return this.migrateTask(fullRequest);
     const result = await this.coordinator.migrate(fullRequest);
     return result.ok ? { ...result.value } : { refusal: toRefusalMessage(result.error) };
@@ -211,11 +205,8 @@ export class MigrationRequests implements Migrator {
 }
 
 // The reason appears in the log that every node shows. A user's text is therefore truncated and attributed,
-// so that the text cannot pass for a message from root or from krg. An untrusted node can name any actor, so
-// its text is attributed to the node.
-function formatReason({ actor, reason }: MigrateRequest__Output, untrustedNode: string | undefined): string {
+// so that the text cannot pass for a message from root or from krg.
+function formatReason({ actor, reason }: MigrateRequest__Output): string {
   const uid = actor?.uid ?? 0;
-  if (untrustedNode === undefined && uid === 0) return reason;
-  const author = untrustedNode === undefined ? `user ${uid}` : `untrusted node ${untrustedNode}`;
-  return `reason given by ${author}: ${detachedPrefix(reason, MAX_REASON_LENGTH)}`;
+  return uid === 0 ? reason : `reason given by user ${uid}: ${detachedPrefix(reason, MAX_REASON_LENGTH)}`;
 }

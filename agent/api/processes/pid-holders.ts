@@ -4,16 +4,15 @@
 // docs/design/pids-and-proc.md.
 import type { ListedProcess__Output, Process, Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
-import { NumberMap } from '../../../proto/number-set';
+import { isForkedByGuest } from '../../../proto/pid';
 import type { Peers } from '../../cluster/rpc/peers';
-import { isForkedByGuest } from '../../cluster/rpc/process-claims';
 import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import type { ClusterRequests } from './cluster-requests';
 
 const MAX_NAMED_PIDS = 1000; // a query for more PIDs lists all processes
 
 /** The rows of the processes that have each PID. A PID without a process has no entry. */
-export type HoldersByPid = NumberMap<readonly Process[]>;
+export type HoldersByPid = ReadonlyMap<number, readonly Process[]>;
 
 export class PidHolders {
   private readonly queries = new RequestCoalescer<HoldersByPid>();
@@ -31,7 +30,7 @@ export class PidHolders {
    */
   async find(pids: readonly number[]): Promise<HoldersByPid> {
     const forkedPids = pids.filter(isForkedByGuest);
-    if (forkedPids.length === 0) return new NumberMap([]);
+    if (forkedPids.length === 0) return new Map();
     const holders = await this.query(forkedPids);
     // The nodes answer at different times, so a process that migrates meanwhile can appear on two nodes.
     return forkedPids.some((pid) => (holders.get(pid)?.length ?? 0) > 1) ? this.query(forkedPids) : holders;
@@ -76,15 +75,14 @@ export function matchListed(holders: readonly Process[], listed: ListedProcess__
 }
 
 function groupByPid(rows: readonly Process[]): HoldersByPid {
-  // String keys, because an untrusted node could choose numbers whose hashes collide.
-  const groups = new Map<string, Process[]>();
+  const groups = new Map<number, Process[]>();
   // The frozen copies come last, so that a running copy represents its process.
   const isFrozen = ({ isFrozenCopy }: Process): boolean => isFrozenCopy === true;
   for (const row of [...rows.filter((other) => !isFrozen(other)), ...rows.filter(isFrozen)]) {
-    const holders = groups.get(`#${row.pid}`) ?? [];
-    if (!holders.some((holder) => isSameProcess(row, holder))) groups.set(`#${row.pid}`, [...holders, row]);
+    const holders = groups.get(row.pid ?? 0) ?? [];
+    if (!holders.some((holder) => isSameProcess(row, holder))) groups.set(row.pid ?? 0, [...holders, row]);
   }
-  return new NumberMap([...groups.values()].map((holders) => [holders[0]?.pid ?? 0, holders]));
+  return groups;
 }
 
 // The source of a migration lists its frozen copy for a while after the target has resumed the process.

@@ -24,7 +24,7 @@ import type { AgentContext } from '../../context';
 import type { DirectSignals } from '../../migration/source/direct-signals';
 import type { AttributeSync } from '../../migration/trees/attribute-sync';
 import { enclosingGuestOf } from '../../migration/trees/nested-trees';
-import { createGroupResolver, outerPidOf } from '../../migration/trees/resolve-pid';
+import { createGroupResolver, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 import { matchListed, type PidHolders } from './pid-holders';
 
@@ -44,7 +44,6 @@ type Dependencies = Pick<
 
 const PROCESS_CONTROL_TIMEOUT_MS = 5_000;
 const TRANSIT_TIMEOUT_MS = 3_000; // how long a request waits for its targets' file barriers and migrations
-const UNTRUSTED_BARRIER_TIMEOUT_MS = 2_000;
 const TRANSIT_POLL_INTERVAL_MS = 50;
 const MAX_SEARCHES = 5; // a target can migrate between a search and the request that follows
 const { ESRCH } = constants.errno;
@@ -100,9 +99,8 @@ export class Signals {
     await awaitTurn();
     const onlyNodes = new Map(routes.map(({ target, node }) => [target, node]));
     const targets = routes.flatMap((route) => (route.failure === undefined ? [route.target] : []));
-    const firstNodes = await this.findFirstNodes(targets);
     const results = new Map(
-      await this.dispatch(request, targets, (target) => onlyNodes.get(target) ?? firstNodes.get(target)),
+      await this.dispatch(request, targets, (target) => onlyNodes.get(target) ?? this.firstNodeOf(target)),
     );
     const isMissing = (target: ControlTarget__Output): boolean =>
       target.kind !== 'user' &&
@@ -118,13 +116,8 @@ export class Signals {
     return replyOf(routes.map((route) => route.failure ?? resultOf(results, route.target)));
   }
 
-  private async findFirstNodes(
-    targets: readonly ControlTarget__Output[],
-  ): Promise<ReadonlyMap<ControlTarget__Output, number | undefined>> {
-    const nodes = await this.threadResolver.findFirstNodes(
-      targets.map(({ kind, id }) => (kind === 'user' ? 0 : id)),
-    );
-    return new Map(targets.map((target, index) => [target, nodes[index]]));
+  private firstNodeOf({ kind, id }: ControlTarget__Output): number | undefined {
+    return responsibleNodeOf(this.agent, kind === 'user' ? 0 : id);
   }
 
   private async findRoutes(targets: readonly ControlTarget__Output[]): Promise<Route[]> {
@@ -171,13 +164,10 @@ export class Signals {
       else if (request.action === 'kill' && target.kind === 'process' && target.listed === null)
         retries.set({ ...target, id: pid }, { target, node: undefined });
     }
-    const firstNodes = await this.findFirstNodes(
-      [...retries].flatMap(([retry, { node }]) => (node === undefined ? retry : [])),
-    );
     const retryResults = await this.dispatch(
       request,
       [...retries.keys()],
-      (retry) => retries.get(retry)?.node ?? firstNodes.get(retry),
+      (retry) => retries.get(retry)?.node ?? this.firstNodeOf(retry),
     );
     for (const [retry, { target }] of retries) results.set(target, resultOf(retryResults, retry));
     return results;
@@ -214,14 +204,6 @@ export class Signals {
   async request(node: number, request: ControlRequest__Output): Promise<Result<ControlReply>> {
     const { peers } = this.agent;
     if (node === peers.self.id) return { ok: true, value: await this.actLocally(request) };
-    const { action, value, actor } = request;
-    // An untrusted node may not request barriers (see `passFileBarriers`).
-    if (action === 'kill' && value !== 0 && actor !== null && !peers.isTrusted(node))
-      await this.agent.fileServers.passBarriers(
-        node,
-        actor.uid === 0 ? 'all' : actor.uid,
-        UNTRUSTED_BARRIER_TIMEOUT_MS,
-      );
     return peers.call(node, 'Control', request, PROCESS_CONTROL_TIMEOUT_MS);
   }
 

@@ -20,7 +20,7 @@ import type { WaitEvent } from '../../platform/wire/control';
 import { decodeReplies } from '../../platform/linux/helper-calls';
 import { passForeignBarrier } from '../../migration/sandbox/tree-barriers';
 import type { DirectSignals } from '../../migration/source/direct-signals';
-import { outerPidOf } from '../../migration/trees/resolve-pid';
+import { outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 import { describeCallError, toRefusalMessage } from '../../cluster/rpc/peer-client';
 import { refusal, failure } from '../../../proto/errors';
@@ -74,8 +74,7 @@ export class ProcessWaits {
     const { cgroups, guests, peers } = this.agent;
     const guest = callerOuterPid > 0 ? guests.ofCgroup(cgroups.nameOf(callerOuterPid))?.record : undefined;
     const reply = await this.waitAnywhere(call, actor);
-    // An untrusted node may not ask for barriers, nor wait for the processes of other nodes.
-    if (guest?.sandbox?.hasFiles === true && peers.self.isUntrusted !== true)
+    if (guest?.sandbox?.hasFiles === true)
       await passForeignBarrier(peers, guest.filesNode ?? guest.home, {
         target: peers.self.id,
         uid: actor.uid,
@@ -89,7 +88,7 @@ export class ProcessWaits {
    */
   private async waitAnywhere(call: AwaitCall, actor: Actor__Output): Promise<AwaitExitReply> {
     const { pid } = call.request;
-    const [firstNode] = await this.threadResolver.findFirstNodes([pid]);
+    const firstNode = responsibleNodeOf(this.agent, pid);
     if (firstNode === undefined) return notFoundReply(pid);
     let reply = await this.waitOnNode(firstNode, call, actor);
     if (reply.refusal?.kind === 'not-found') reply = (await this.searchAndWait(call, actor, false)) ?? reply;

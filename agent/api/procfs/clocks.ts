@@ -8,7 +8,6 @@ interface ClockOffset {
   readonly offsetMs: number;
   /** The round-trip time of the call that measured the offset. The error is at most half of this time. */
   readonly roundTripMs: number;
-  readonly isTrusted: boolean;
 }
 
 // A larger jump in the offset is taken for a reboot, because clocks do not drift this far between samples.
@@ -21,30 +20,22 @@ export class ViewClocks {
    * Records the uptime that a node reported. `sentMs` and `receivedMs` are this node's uptime when the
    * request was sent and when the reply arrived.
    */
-  recordSample(
-    { id, isUntrusted }: Pick<ClusterNode, 'id' | 'isUntrusted'>,
-    uptimeMs: number,
-    sentMs: number,
-    receivedMs: number,
-  ): void {
+  recordSample({ id }: Pick<ClusterNode, 'id'>, uptimeMs: number, sentMs: number, receivedMs: number): void {
     const roundTripMs = receivedMs - sentMs;
     const offsetMs = uptimeMs - (sentMs + receivedMs) / 2;
     const previous = this.offsets.get(id);
     const isSameBoot =
       previous !== undefined && Math.abs(previous.offsetMs - offsetMs) < SAME_BOOT_TOLERANCE_MS + roundTripMs;
     const best = isSameBoot && previous.roundTripMs <= roundTripMs ? previous : { offsetMs, roundTripMs };
-    this.offsets.set(id, { ...best, isTrusted: isUntrusted !== true });
+    this.offsets.set(id, best);
   }
 
   /**
-   * How far the view's clock is ahead of this node's uptime. The view uses the clock of the trusted node
-   * that has been up longest. An untrusted node's older processes appear to have started at the view's boot time.
+   * How far the view's clock is ahead of this node's uptime. The view uses the clock of the node that has been up
+   * longest.
    */
   get aheadMs(): number {
-    return Math.max(
-      0,
-      ...[...this.offsets.values()].map(({ offsetMs, isTrusted }) => (isTrusted ? offsetMs : 0)),
-    );
+    return Math.max(0, ...[...this.offsets.values()].map(({ offsetMs }) => offsetMs));
   }
 
   /** Returns the amount to add to a node's process start times to convert them to the view's clock. */

@@ -7,18 +7,14 @@ import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { Caller } from '../../platform/native/peer-credentials';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
-import { budgetOf } from '../../cluster/rpc/peer-budget';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { ViewClocks } from './clocks';
 import { KEY_BYTES, RowDeltaDecoder } from './row-deltas';
 import { includesPrivateFiles, isPrivateKind, permittedKinds, mayReadFile, redactRow } from './access';
-import { rowIds, splitRows } from './row-format';
+import { splitRows } from './row-format';
 import { encodeView, type NodePart } from './sections';
 import type { NodeView, ViewSource } from './node-view';
 import { countCpus } from './totals';
-import { rebuildMachineText } from './untrusted-machine-files';
-import { dropContradictedRows, filterUntrustedRows } from './untrusted-rows';
-import { costOfView, ViewQuota } from './view-quota';
 import { maskCharacters } from '../../../proto/printable';
 
 const VIEW_TIMEOUT_MS = 1000; // a slower node is shown as stale
@@ -28,8 +24,6 @@ const STALE_VIEW_TTL_MS = 600_000; // how long an unreachable node's last rows a
 // node-view.ts.
 const MAX_KIND_SETS = 8;
 const MAX_ROWS = 65_536; // processes and threads of one node
-const MAX_UNTRUSTED_ROWS = 16_384;
-const ROWS_PER_SLICE = 64; // filtered in one turn of the event loop
 const NO_READER = { uid: -1, gid: -1 }; // owns no process
 const EACCES = 13;
 const EHOSTUNREACH = 113;
@@ -54,7 +48,6 @@ export class ClusterView {
   /** The unresponsive nodes to which a call is in progress. */
   private readonly probedNodes = new Set<number>();
   private readonly clocks = new ViewClocks();
-  private readonly quota = new ViewQuota();
   private currentSnapshot: Promise<unknown> = Promise.resolve();
   private queuedSnapshot: QueuedSnapshot | undefined;
 
@@ -96,13 +89,7 @@ export class ClusterView {
     await breathe(); // send the calls first, so that all nodes read in parallel
     const localPart = this.readLocalPart(kinds);
     const reported = await Promise.all(nodes.map(({ id }) => pendingParts.get(id) ?? localPart));
-    const untrustedIds = nodes
-      .filter(({ id, isUntrusted }) => isUntrusted === true && id !== self.id)
-      .map(({ id }) => id);
-    const parts = dropContradictedRows(
-      reported.filter((part) => part !== undefined),
-      new Set(untrustedIds),
-    );
+    const parts = reported.filter((part) => part !== undefined);
     const readers = new Map(await Promise.all(pendingReaders));
     // Cached rows were fetched for an earlier reader, possibly root, so every reply is redacted.
     const redacted = parts.map((part) => {
@@ -165,7 +152,7 @@ export class ClusterView {
       VIEW_TIMEOUT_MS,
     );
     const receivedMs = readUptimeMs();
-    const nodeView = answer.ok ? await this.acceptView(node, receiver, answer.value) : undefined;
+    const nodeView = answer.ok ? decodeView(receiver, answer.value) : undefined;
     if (nodeView === undefined) return void this.unresponsiveNodes.add(node.id);
     this.unresponsiveNodes.delete(node.id);
     this.clocks.recordSample(node, nodeView.uptimeMs, sentMs, receivedMs);
@@ -173,32 +160,7 @@ export class ClusterView {
     return nodeView;
   }
 
-  // Returns the part of a node's view that counts. Returns undefined if the delta is invalid, or if an untrusted
-  // node exceeds its quota or its budget.
-  private async acceptView(
-    node: ClusterNode,
-    receiver: RowDeltaDecoder,
-    reply: ProcViewReply__Output,
-  ): Promise<NodeView | undefined> {
-    const { peers } = this.agent;
-    const budget = budgetOf(node);
-    const reported = budget.measure(() => decodeView(node, receiver, reply));
-    if (reported === undefined || node.isUntrusted !== true) return reported;
-    const cost = costOfView(reported);
-    const untrustedCount = peers.nodes.filter(({ isUntrusted }) => isUntrusted === true).length;
-    if (!this.quota.reserve(node.id, cost, untrustedCount)) return void this.forgetNode(node.id);
-    const pids = reported.rows.map((row) => rowIds(row).tgid);
-    const guests = await peers.confirmGuests(node, pids, VIEW_TIMEOUT_MS);
-    // The filter caches its results, so a large honest node that misses the timeout catches up in later calls.
-    const rows = await budget.mapInSlices(reported.rows, ROWS_PER_SLICE, VIEW_TIMEOUT_MS, (slice) =>
-      filterUntrustedRows(node.id, slice, guests),
-    );
-    if (rows === undefined) return undefined;
-    this.quota.lowerTo(node.id, cost); // this view replaces the cached one
-    return { ...reported, rows };
-  }
-
-  private receiverFor({ id, isUntrusted }: ClusterNode, kinds: readonly string[]): RowDeltaDecoder {
+  private receiverFor({ id }: ClusterNode, kinds: readonly string[]): RowDeltaDecoder {
     const kindsKey = kinds.toSorted().join(',');
     const receiversByNode = this.receiversByKinds.get(kindsKey) ?? new Map<number, RowDeltaDecoder>();
     this.receiversByKinds.delete(kindsKey);
@@ -206,19 +168,12 @@ export class ClusterView {
     const [oldest = ''] = this.receiversByKinds.keys();
     if (this.receiversByKinds.size > MAX_KIND_SETS) this.receiversByKinds.delete(oldest);
     const receiver = receiversByNode.get(id) ?? new RowDeltaDecoder();
-    // An untrusted node could fill every decoder, and so gets only one.
-    if (isUntrusted === true) this.forgetReceivers(id);
     receiversByNode.set(id, receiver);
     return receiver;
   }
 
   private forgetNode(node: number): void {
     this.lastViews.delete(node);
-    this.forgetReceivers(node);
-    this.quota.lowerTo(node, 0);
-  }
-
-  private forgetReceivers(node: number): void {
     for (const receiversByNode of this.receiversByKinds.values()) receiversByNode.delete(node);
   }
 
@@ -249,23 +204,17 @@ export class ClusterView {
 }
 
 // Applies a node's delta, and returns the node's whole view. Returns undefined if the delta is invalid.
-function decodeView(
-  node: ClusterNode,
-  receiver: RowDeltaDecoder,
-  reply: ProcViewReply__Output,
-): NodeView | undefined {
-  const maxRows = node.isUntrusted === true ? MAX_UNTRUSTED_ROWS : MAX_ROWS;
-  const changed = reply.present.length > maxRows * KEY_BYTES ? undefined : splitRows(reply.rows, maxRows);
+function decodeView(receiver: RowDeltaDecoder, reply: ProcViewReply__Output): NodeView | undefined {
+  const changed = reply.present.length > MAX_ROWS * KEY_BYTES ? undefined : splitRows(reply.rows, MAX_ROWS);
   if (changed === undefined) return undefined;
   receiver.apply({ ...reply, rows: changed });
-  const machine = new Map(reply.machine.map(({ name, text }) => [name, machineText(node, name, text)]));
+  const machine = new Map(reply.machine.map(({ name, text }) => [name, machineText(text)]));
   return { rows: receiver.currentRows(), uptimeMs: reply.uptimeMs, machine };
 }
 
 // The kernel writes only printable ASCII, tabs and newlines into the machine-wide files.
-function machineText({ isUntrusted }: ClusterNode, name: string, bytes: Buffer): string {
-  const text = bytes.toString('latin1');
-  return maskCharacters(isUntrusted === true ? rebuildMachineText(name, text) : text, /[^\t\n -~]/g);
+function machineText(bytes: Buffer): string {
+  return maskCharacters(bytes.toString('latin1'), /[^\t\n -~]/g);
 }
 
 function toNodePart(node: ClusterNode, { rows, machine }: NodeView, isStale: boolean): NodePart {

@@ -40,7 +40,7 @@ import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { RosterExchange } from '../../cluster/membership/roster-exchange';
 import { toRefusalMessage, type TlsFiles } from '../../cluster/rpc/peer-client';
-import { refusal, failure } from '../../../proto/errors';
+import { refusal, failure, formatRefusal } from '../../../proto/errors';
 import type { DumpResult, OutgoingMigrations } from '../../migration/source/outgoing-migrations';
 import type { SourceOutcome } from '../../migration/source/source-outcome';
 import type { PostcopyServer } from '../../migration/source/postcopy-server';
@@ -198,7 +198,6 @@ function createPeerHandlers({
       processes: await requests.localProcesses(request),
       unreachable: [],
     })),
-    Placements: unary(() => ({ placements: [] })),
     ProcView: unary((request) => viewSource.snapshotDelta(request)),
     ProcFile: unary((request) => viewSource.readFile(request)),
     Log: unary((request) => requests.localLog(request)),
@@ -217,7 +216,7 @@ function createPeerHandlers({
       requests.setLocalBalance(on);
       return {};
     }),
-    Migrate: (call, answer) => unaryFrom((caller) => migrations.migrate(call.request, caller))(call, answer),
+    Migrate: unary((request) => migrations.migrate(request)),
     Progress: unary((request) => progress.query(request)),
     Destinations: unary((request) => migrations.destinations(request)),
     Drain: (stream) => drainService.serve(stream),
@@ -372,9 +371,10 @@ export async function servePeers(
     call: (socket, sender) => callServer.accept(socket, sender),
     relay: (socket, node) =>
       attachRelay(deps.agent, deps.sourceOutcome, deps.incomingMigrations, { socket, node }),
+    retired: (reason, address) => agent.journal.add('node', `refused ${address}: ${formatRefusal(reason)}`),
   });
   const self = agent.peers.self.id;
-  agent.peers.ownCalls = createOwnCalls(handlers, self, (method, request) =>
+  agent.peers.ownCalls = createOwnCalls(handlers, (method, request) =>
     callDenialReason(method, request, self, migrationEndpoints, {}),
   );
   return {

@@ -64,23 +64,13 @@ export class UpdateMerger {
     this.publishMigrations();
   }
 
-  /** Returns the PIDs of the guests that a node reports. */
-  guestsOf(node: number): number[] {
-    return [...(this.nodeStates.get(node)?.processes.keys() ?? [])].filter((pid) => homeOf(pid) !== node);
-  }
-
-  /** Forgets a node's reports of the given processes. */
-  dropReports(node: number, pids: readonly number[], nowMs: number): void {
-    for (const pid of pids) if (this.nodeStates.get(node)?.processes.delete(pid)) this.reconcile(pid, nowMs);
-  }
-
   private publishMigrations(): void {
     this.store.setMigrations([...this.nodeStates.values()].flatMap(({ migrations }) => migrations));
   }
 
   // Shows a process and its descendants on the target as soon as the home node logs the migration, which
-  // happens before the target reports them. Returns their PIDs. An untrusted node chooses both the entries
-  // and the rows, so each row is visited only once, for the latest migration that includes the row.
+  // happens before the target reports them. Returns their PIDs. Each row is visited only once, for
+  // the latest migration that includes the row.
   private applyMigrations(home: number, entries: readonly LogEntry[], nowMs: number): number[] {
     const migrations = entries.flatMap(({ migration }) =>
       migration && homeOf(migration.pid ?? 0) === home ? [migration] : [],

@@ -1,6 +1,6 @@
 // Drops gossip entries whose epoch lies implausibly far in the future. An epoch numbers the runs of an agent,
-// and the entry with the higher epoch always wins. Without this filter, a malicious member could send the
-// maximum epoch and permanently override the state of any node, even after that member's removal.
+// and the entry with the higher epoch always wins. Without this filter, one start with a wrong clock would
+// override the state of that node for years.
 import type { GossipMessage__Output } from '../../../proto';
 
 // One day, which exceeds the error of a clock that is set to local time instead of UTC.

@@ -15,7 +15,7 @@ import { GossipStreams } from './streams';
 import type { Journal, Logger } from '../../platform/daemon/log';
 import { FailureDetector } from './failure-detector';
 import type { Peers } from '../rpc/peers';
-import { filterMembershipMessage } from '../rpc/untrusted-filter';
+import { filterMembershipMessage } from '../rpc/rootless-filter';
 import { hasDowntime, MAX_POSTPONEMENT_MS } from '../../platform/daemon/downtime';
 
 // The time between load exchanges. Short, because reports older than about half a second lead to bad
@@ -153,7 +153,7 @@ export class Gossip extends EventEmitter<GossipEvents> {
     const message = dropFutureEpochs(raw, Date.now() / 1000);
     const { peers } = this.deps;
     const { self } = peers;
-    const isTrusted = peers.isTrusted(from);
+    const isRootless = peers.isRootless(from);
     for (const encoded of message.swim) {
       const swimMessage = decodeSwimMessage(encoded);
       const ms =
@@ -163,16 +163,16 @@ export class Gossip extends EventEmitter<GossipEvents> {
         this.failureDetector.step({
           kind: 'message',
           from,
-          message: isTrusted
-            ? swimMessage
-            : filterMembershipMessage(from, { id: self.id, epoch: this.agentRun.epoch }, swimMessage),
+          message: isRootless
+            ? filterMembershipMessage(from, { id: self.id, epoch: this.agentRun.epoch }, swimMessage)
+            : swimMessage,
         });
     }
     if (message.swim.length > 0) this.armTimer();
     if (message.window === null) return;
-    // An exchange that an untrusted peer starts does not postpone this node's next exchange, because other
+    // An exchange that a rootless agent starts does not postpone this node's next exchange, because other
     // nodes discard the reports that such a peer relays about this node.
-    if (message.window.wantsReply && isTrusted) this.deferIdleGossip(performance.now());
+    if (message.window.wantsReply && !isRootless) this.deferIdleGossip(performance.now());
     this.emit('loads', from, message);
   }
 

@@ -38,17 +38,17 @@ export class AdminRequests {
     private readonly ownAddress: OwnAddress,
   ) {}
 
-  async createToken({ hours, maxUses, uid, gid, untrusted }: TokenRequest__Output): Promise<TokenReply> {
+  async createToken({ hours, maxUses, uid, gid, worker }: TokenRequest__Output): Promise<TokenReply> {
     return this.withAuthority(async ({ authority, joinServer }) => {
-      if ((uid !== 0 || untrusted) && isRootlessAuthority(this.agent.identity.ca.toString()))
+      if ((uid !== 0 || worker) && isRootlessAuthority(this.agent.identity.ca.toString()))
         return {
           refusal: toRefusalMessage(
-            refusal('token-option-in-rootless-cluster', { option: untrusted ? '--untrusted' : '--user' }),
+            refusal('token-option-in-rootless-cluster', { option: worker ? '--worker' : '--user' }),
           ),
         };
       const owner = uid === 0 ? ok(undefined) : await lookUpOwner(uid, gid);
       if (!owner.ok) return { refusal: toRefusalMessage(owner.error) };
-      const token = authority.tokens.create(hours, maxUses, Date.now(), owner.value, untrusted);
+      const token = authority.tokens.create(hours, maxUses, Date.now(), owner.value, worker);
       if (!token.ok) return { refusal: toRefusalMessage(token.error) };
       const portError = await syncJoinPort(joinServer);
       return portError === undefined

@@ -8,13 +8,7 @@ import { ok, refusal, refuse, refused, type Refusal, type Result } from '../../.
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { RecordStore } from '../../platform/daemon/record-store';
 import { fingerprintOf } from '../rpc/member-certificate';
-import {
-  isSameHolder,
-  isTrustedKind,
-  tenureOf,
-  type ClusterNode,
-  type NamedMember,
-} from '../rpc/member-names';
+import { isSameHolder, isFullNode, tenureOf, type ClusterNode, type NamedMember } from '../rpc/member-names';
 import { refusalOfResult, toRefusalMessage } from '../rpc/peer-client';
 import type { Roster } from '../rpc/roster';
 import { signAuthority } from '../rpc/roster-entries';
@@ -159,7 +153,7 @@ export class AuthorityHost {
     if (!found.ok) return found;
     const successor = found.value;
     if (successor.id === peers.self.id) return refuse('ca-already-here', { node: successor.name });
-    if (!isTrustedKind(successor)) return refuse('ca-needs-trusted-node', { node: successor.name });
+    if (!isFullNode(successor)) return refuse('ca-needs-trusted-node', { node: successor.name });
     await this.exchange.syncWithNode(successor.id); // the successor must know that this node runs the CA
     const request = { backup: encodeBackup(this.snapshot()) };
     const problem = refusalOfResult(
@@ -188,7 +182,7 @@ export class AuthorityHost {
     const { peers, journal, identity } = this.agent;
     const backup = decodeBackup(bytes, identity.ca);
     if (!backup.ok) return backup;
-    if (!isTrustedKind(peers.self)) return refuse('ca-needs-trusted-node', { node: peers.self.name });
+    if (!isFullNode(peers.self)) return refuse('ca-needs-trusted-node', { node: peers.self.name });
     this.roster.merge(backup.value.roster);
     const obstacle = this.findRestoreObstacle(await this.exchange.syncWithAll(), force);
     if (obstacle !== undefined) return refused(obstacle);
@@ -207,7 +201,7 @@ export class AuthorityHost {
     if (previous !== undefined && !unreachable.includes(previous.name))
       return refusal('ca-still-running', { node: previous.name, self: peers.self.name });
     const silent = peers.otherMembers.filter(
-      (node) => node !== previous && isTrustedKind(node) && unreachable.includes(node.name),
+      (node) => node !== previous && isFullNode(node) && unreachable.includes(node.name),
     );
     return silent.length === 0
       ? undefined

@@ -192,7 +192,7 @@ export class Authority {
     const { name, address, port } = claim;
     const members = this.agent.peers.members.filter(({ id }) => id !== claim.previousId);
     if (members.some((node) => node.name === name)) return refuse('node-name-in-use', { name });
-    // A rebooted machine may keep its name, even if a trusted node has announced a similar address since.
+    // A rebooted machine may keep its name, even if a full node has announced a similar address since.
     const keepsName = this.roster.nodes.some((node) => node.id === claim.previousId && node.name === name);
     const ambiguity = keepsName ? undefined : checkNameIsUnambiguous({ ...kind, name, address }, members);
     if (ambiguity !== undefined) return ambiguity;
@@ -229,9 +229,9 @@ function certifiesKey(certPem: string, spki: Buffer): boolean {
   return new X509Certificate(certPem).publicKey.export({ type: 'spki', format: 'der' }).equals(spki);
 }
 
-function describeMember(id: number, { owner, isUntrusted }: MemberKind): string {
+function describeMember(id: number, { owner, isWorker }: MemberKind): string {
   if (owner !== undefined) return `rootless node ${id} of user ${owner.uid}`;
-  return isUntrusted === true ? `untrusted node ${id}` : `node ${id}`;
+  return isWorker === true ? `worker node ${id}` : `node ${id}`;
 }
 
 // Refuses a machine token that a rootless agent presents, and vice versa. The token determines the kind of

@@ -19,7 +19,7 @@ import {
   writeNode,
   writePrivateFile,
 } from './node-files';
-import { commonNameIn, memberOf, trustedNodeIdOf } from '../rpc/member-names';
+import { commonNameIn, memberOf, fullNodeIdOf } from '../rpc/member-names';
 import { probe } from '../rpc/probe';
 import { agentVersion } from '../../platform/daemon/version';
 import { explainConnectionFailure, findClockProblem, type Seed } from './join-diagnosis';
@@ -144,7 +144,7 @@ export function createJoinClient(
 ): JoinClient {
   return createGatedClient(
     'Join',
-    { unknownAt: host },
+    'other',
     `${host}:${port}`,
     credentials.createSsl(Buffer.from(caPem), null, null, { checkServerIdentity }),
     {
@@ -166,8 +166,8 @@ async function sendJoinRequest(
   let rejection: Error | undefined;
   const checkServerIdentity = (_host: string, certificate: PeerCertificate): Error | undefined => {
     serverFingerprint = fingerprintOf(new X509Certificate(certificate.raw));
-    if (trustedNodeIdOf(certificate.subject.CN) === undefined)
-      rejection = new Error('the certificate does not belong to a trusted node');
+    if (fullNodeIdOf(certificate.subject.CN) === undefined)
+      rejection = new Error('the certificate does not belong to a full node');
     return rejection;
   };
   const client = createJoinClient(seed, caPem, checkServerIdentity, false);

@@ -1,12 +1,11 @@
 // Server side of joining without a token, as netbooted machines do. Runs on the CA node, which holds the
 // cluster's certificate authority. A machine sends a request, displays a four-digit approval code, and waits
-// until root approves or denies that code. Approved machines join as untrusted nodes.
+// until root approves or denies that code. Approved machines join as workers.
 //
 // A machine's unverified claims about its hardware determine only which previous node ID the machine gets
 // back. A *remembered* machine needs no manual approval if its TPM proves its identity (see sealed-key.ts).
 import { randomBytes, randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import {
   ok,
   refuse,
@@ -29,6 +28,7 @@ import { RecordStore } from '../../platform/daemon/record-store';
 import { macOf } from '../../platform/linux/neighbors';
 import { validateClaim, type Authority } from './authority';
 import type { ClusterContext } from './cluster-context';
+import type { JoinCall } from './join-sessions';
 import { APPROVALS_DIRECTORY, RememberedMachines } from './remembered-machines';
 import { isSealedKey } from './sealed-key';
 import { parseToken } from './token-format';
@@ -36,7 +36,7 @@ import { WaitingList } from './waiting-list';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'gossip' | 'journal' | 'peers'>;
 
-type Call = ServerWritableStream<ApprovalRequest__Output, ApprovalReply>;
+type Call = JoinCall<ApprovalRequest__Output, ApprovalReply>;
 
 interface Waiting {
   readonly call: Call;
@@ -139,10 +139,7 @@ export class JoinRequests {
     const { request } = call;
     const problem = this.allowed ? validateClaim(request) : REQUESTS_DISABLED;
     if (problem !== undefined) return finishCall(call, { refusal: toRefusalMessage(problem.error) });
-    const address = call
-      .getPeer()
-      .replace(/:\d+$/, '')
-      .replace(/^::ffff:/, '');
+    const { address } = call;
     const nonce = randomBytes(32).toString('base64url');
     const machine = {
       call,
@@ -243,8 +240,7 @@ export class JoinRequests {
     return ok({ ...this.status(), machines: [{ ...describe(number, machine), id }] });
   }
 
-  // Admits a machine as an untrusted node, by way of a temporary single-use token that never leaves this
-  // agent.
+  // Admits a machine as a worker, by way of a temporary single-use token that never leaves this agent.
   private async admit({ call }: Waiting, previousId: number | undefined): Promise<Result<JoinReply>> {
     const { tokens } = this.authority;
     const now = new Date();

@@ -4,14 +4,7 @@
 // knowledge of a token or is approved.
 import type { Socket } from 'node:net';
 import type { Server as TlsServer } from 'node:tls';
-import { loadPackageDefinition, ServerCredentials, type Server } from '@grpc/grpc-js';
-import {
-  packageDefinition,
-  type JoinHandlers,
-  type JoinPackage,
-  type JoinReply,
-  type JoinRequest__Output,
-} from '../../../proto';
+import { type AttestRequest__Output, type JoinReply, type JoinRequest__Output } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import { agentVersion } from '../../platform/daemon/version';
 import { findIncompatibility } from './join-diagnosis';
@@ -20,29 +13,32 @@ import type { ClusterContext } from './cluster-context';
 import { Announcement } from './mdns-announcement';
 import { TOKEN_REFUSED, type Authority } from './authority';
 import { fingerprintOf } from '../rpc/member-certificate';
-import { createGatedServer } from '../rpc/gate';
 import { toRefusalMessage, type TlsFiles } from '../rpc/peer-client';
 import { createTlsServer, HandshakeLimiter } from '../rpc/handshake-limiter';
+import { serveJoinSession, type JoinCall } from './join-sessions';
 import { verifyProof } from './token-format';
-import { unary, type MethodsOf } from '../rpc/handlers';
-import { FrameFilter } from '../rpc/frame-filter';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'log' | 'peers'>;
 
 /** The join port is the agent's peer port plus this offset. */
 export const JOIN_PORT_OFFSET = 1;
 
-const MAX_MESSAGE_BYTES = 16 << 10; // a request is about 1 KiB, or 3 KiB with a sealed key
-const MAX_STREAMS = 8; // per connection; a machine has at most two calls open
 // Enough for all machines of a cluster, counting both waiting connections and retries.
 const MAX_CONNECTIONS = 512;
-/** Detects dead clients. A machine may wait hours for approval, and may be powered off in that time. */
-const KEEPALIVE_OPTIONS = { 'grpc.keepalive_time_ms': 4000, 'grpc.keepalive_timeout_ms': 3000 };
 const PROOF_BYTES = 32;
 const REJECTION_LOG_INTERVAL_MS = 10_000;
 
+function unary<Request, Reply>(
+  handle: (request: Request) => Promise<Reply>,
+): (call: JoinCall<Request, Reply>) => Promise<void> {
+  return async (call) => {
+    call.write(await handle(call.request));
+    call.end();
+  };
+}
+
 export class JoinServer {
-  private server: Server | undefined;
+  private readonly sockets = new Set<Socket>();
   private listener: TlsServer | undefined;
   private lastRejectionLogMs = -Infinity;
   private readonly version = agentVersion();
@@ -103,7 +99,7 @@ export class JoinServer {
       this.boundAddress = this.address;
       this.announcement = this.createAnnouncement();
     }
-    if (shouldListen && this.server === undefined) await this.open();
+    if (shouldListen && this.listener === undefined) await this.open();
     else if (!shouldListen) this.close();
     this.announcement.setEnabled(shouldListen && this.agent.config.join.announce);
   }
@@ -111,29 +107,17 @@ export class JoinServer {
   close(): void {
     this.announcement.close();
     this.listener?.close();
-    this.server?.forceShutdown();
-    this.listener = this.server = undefined;
+    for (const socket of this.sockets) socket.destroy();
+    this.listener = undefined;
   }
 
   private async open(): Promise<void> {
     this.certificateFingerprint = fingerprintOf(this.tls.cert.toString());
-    const definition = loadPackageDefinition(packageDefinition) as unknown as JoinPackage;
-    const handlers: MethodsOf<JoinHandlers> = {
-      Join: unary((request) => this.join(request)),
-      RequestApproval: (call) => this.joinRequests.serve(call),
-      Attest: unary((request) => this.joinRequests.prove(request)),
+    const handlers = {
+      Join: unary((request: JoinRequest__Output) => this.join(request)),
+      RequestApproval: (call: Parameters<JoinRequests['serve']>[0]) => this.joinRequests.serve(call),
+      Attest: unary((request: AttestRequest__Output) => this.joinRequests.prove(request)),
     };
-    const server = createGatedServer(
-      [{ service: definition.krg.Join.service, handlers }],
-      (call) => ({ unknownAt: call.getPeer().replace(/:\d+$/, '') }),
-      {
-        'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
-        'grpc.max_concurrent_streams': MAX_STREAMS,
-        ...KEEPALIVE_OPTIONS,
-      },
-    );
-    this.server = server;
-    const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
     // The limiter caps unauthenticated connections. Clients never authenticate by certificate here, so each
     // connection counts toward the cap until the connection closes. A machine sends only one request.
     const connectionLimiter = new HandshakeLimiter(MAX_CONNECTIONS);
@@ -143,10 +127,11 @@ export class JoinServer {
       key: this.tls.key,
       ALPNProtocols: ['h2'],
     });
-    listener.on('connection', (socket: Socket) => connectionLimiter.add(socket));
-    listener.on('secureConnection', (socket) =>
-      injector.injectConnection(new FrameFilter(socket, 'client', 'join port')),
-    );
+    listener.on('connection', (socket: Socket) => {
+      connectionLimiter.add(socket);
+      this.sockets.add(socket.once('close', () => this.sockets.delete(socket)));
+    });
+    listener.on('secureConnection', (socket) => serveJoinSession(socket, handlers));
     this.listener = listener;
     try {
       await new Promise<void>((resolve, reject) =>

@@ -14,7 +14,6 @@ export interface TokenRecord extends MemberKind {
   readonly expiresMs: number;
   readonly maxUses: number;
   readonly used: number;
-  readonly isUntrusted: boolean;
   /**
    * The SHA-256 (hex) of the public key that last used the token. The machine with that key may use a
    * single-use token again until `finishUse`, in case the admission was interrupted.
@@ -48,13 +47,13 @@ export class JoinTokens {
 
   /**
    * Creates a token, and returns the text to enter on the joining machine. By default the token admits
-   * trusted nodes.
+   * full nodes.
    *
    * @param maxUses how many members the token admits, or 0 for one member
    * @param owner if set, the token admits only rootless agents of this user
-   * @param isUntrusted whether machines join as untrusted nodes
+   * @param isWorker whether machines join as workers
    */
-  create(hours: number, maxUses: number, nowMs: number, owner?: Owner, isUntrusted = false): Result<string> {
+  create(hours: number, maxUses: number, nowMs: number, owner?: Owner, isWorker = false): Result<string> {
     if (!(hours > 0 && hours <= MAX_HOURS))
       return refuse('token-lifetime-out-of-range', { hours, max: MAX_HOURS });
     this.expire(nowMs);
@@ -69,7 +68,7 @@ export class JoinTokens {
       maxUses: maxUses || 1,
       used: 0,
       ...(owner === undefined ? {} : { owner }),
-      isUntrusted,
+      isWorker,
     });
     return ok(formatToken(token));
   }
@@ -77,13 +76,13 @@ export class JoinTokens {
   /** Lists the unexpired tokens, including those that are used up. */
   list(nowMs: number): TokenStatus[] {
     this.expire(nowMs);
-    return this.tokens.map(({ id, expiresMs, maxUses, used: useCount, owner, isUntrusted }) => ({
+    return this.tokens.map(({ id, expiresMs, maxUses, used: useCount, owner, isWorker = false }) => ({
       id,
       expiresMs,
       maxUses,
       useCount,
       uid: owner?.uid ?? 0,
-      untrusted: isUntrusted,
+      worker: isWorker,
     }));
   }
 

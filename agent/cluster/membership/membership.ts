@@ -7,7 +7,6 @@ import { AuthorityHost, type AuthorityServices } from './authority-host';
 import type { Config } from '../../platform/config/config';
 import { Identity } from '../rpc/identity';
 import { clusterSizeIn, tenureOf, type NamedMember } from '../rpc/member-names';
-import { installLookupQueue } from '../rpc/name-lookups';
 import { Peers } from '../rpc/peers';
 import { nextEpoch } from '../../platform/daemon/epoch';
 import { Failpoints } from '../../platform/daemon/failpoints';
@@ -47,7 +46,6 @@ export function createClusterContext(config: Config): ClusterContext {
   setClusterSize(clusterSizeIn(new X509Certificate(identity.ca).subject));
   const roster: Roster | undefined = openRoster(config, identity);
   const peers = new Peers(config, identity, roster);
-  installLookupQueue(() => peers.members);
   const epoch = nextEpoch(config.paths.state, Date.now() / 1000);
   const gossip = new Gossip({ peers, journal, log }, { epoch, bootId: readBootId() });
   const failpoints = new Failpoints(config.paths.run);

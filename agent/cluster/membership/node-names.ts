@@ -1,11 +1,11 @@
 // Decides whether the CA (authority.ts) may give a joining member the name that the member has chosen. Commands
 // match node names exactly (proto/node-list.ts), but users and programs such as mpirun treat them as host names.
-// An untrusted node or a rootless agent must therefore not take another spelling of a member's name, or a name of
+// A worker or a rootless agent must therefore not take another spelling of a member's name, or a name of
 // the local machine. That member would receive the commands that a user means for another node.
 import { isIP } from 'node:net';
 import { refuse, type Refused } from '../../../proto/errors';
 import { isMemberName } from '../rpc/member-certificate';
-import { isTrustedKind, type ClusterNode, type MemberKind } from '../rpc/member-names';
+import { isFullNode, type ClusterNode, type MemberKind } from '../rpc/member-names';
 
 type NamedMachine = MemberKind & Pick<ClusterNode, 'name' | 'address'>;
 
@@ -14,14 +14,14 @@ const LOOPBACK_PATTERN = /^(localhost[46]?|ip6-localhost|ip6-loopback)(\.|$)|\.l
 
 /**
  * Returns a refusal if users could mean another node by the joining member's name, or the joining member by
- * another member's name. Two trusted nodes need only distinct names, such as `n1.a.example` and `n1.b.example`.
+ * another member's name. Two full nodes need only distinct names, such as `n1.a.example` and `n1.b.example`.
  */
 export function checkNameIsUnambiguous(
   joining: NamedMachine,
   members: readonly NamedMachine[],
 ): Refused | undefined {
   const { name } = joining;
-  if (!isTrustedKind(joining) && (LOOPBACK_PATTERN.test(name) || !isMemberName(name.toLowerCase())))
+  if (!isFullNode(joining) && (LOOPBACK_PATTERN.test(name) || !isMemberName(name.toLowerCase())))
     return refuse('node-name-reserved', { name });
   const other = members.find((member) => mayCapture(joining, member) || mayCapture(member, joining));
   return other === undefined
@@ -30,14 +30,14 @@ export function checkNameIsUnambiguous(
 }
 
 function mayCapture(impostor: NamedMachine, member: NamedMachine): boolean {
-  return !isTrustedKind(impostor) && namesOf(member).some((name) => isSameHost(impostor.name, name));
+  return !isFullNode(impostor) && namesOf(member).some((name) => isSameHost(impostor.name, name));
 }
 
-// A trusted node reserves the short forms of its name and address in every domain. Other members can announce any
+// A full node reserves the short forms of its name and address in every domain. Other members can announce any
 // address, and so reserve only their names.
 function namesOf(member: NamedMachine): string[] {
   const { name, address } = member;
-  if (!isTrustedKind(member)) return [name];
+  if (!isFullNode(member)) return [name];
   return (isIP(address) === 0 ? [name, address] : [name]).map((host) => host.replace(/\..*/, ''));
 }
 

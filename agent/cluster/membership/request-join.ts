@@ -8,7 +8,7 @@ import { cpus, networkInterfaces, totalmem } from 'node:os';
 import type { ApprovalReply__Output, ApprovalRequest, JoinClient, JoinReply__Output } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
 import { createSigningRequest } from '../rpc/certificates';
-import { trustedNodeIdOf } from '../rpc/member-names';
+import { fullNodeIdOf } from '../rpc/member-names';
 import { callWithDeadline, refusalIn } from '../rpc/peer-client';
 import type { Config } from '../../platform/config/config';
 import { attempt } from '../../platform/linux/proc/proc';
@@ -78,8 +78,8 @@ async function awaitApproval(
   { showCode, setTime }: JoinCallbacks,
 ): Promise<Result<JoinReply__Output>> {
   const client = createJoinClient(seed, caPem, (_host, { subject }) =>
-    trustedNodeIdOf(subject.CN) === undefined
-      ? new Error('the certificate does not belong to a trusted node')
+    fullNodeIdOf(subject.CN) === undefined
+      ? new Error('the certificate does not belong to a full node')
       : undefined,
   );
   const replies = client.requestApproval(request);

@@ -8,7 +8,6 @@ import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import type { ClusterContext } from './cluster-context';
 import type { Member } from '../rpc/member-certificate';
 import type { ClusterNode } from '../rpc/member-names';
-import { budgetOf } from '../rpc/peer-budget';
 import type { SignedRemoval } from '../rpc/roster-entries';
 
 type Dependencies = Pick<ClusterContext, 'gossip' | 'peers' | 'roster'>;
@@ -51,7 +50,7 @@ export class RosterExchange {
   handleRoster(received: Roster__Output): RosterMessage {
     const { roster } = this.agent;
     if (roster === undefined) return EMPTY_ROSTER;
-    roster.merge(received, 'later');
+    roster.merge(received);
     const digest = roster.digest();
     return digest.equals(received.digest) ? { ...EMPTY_ROSTER, digest } : roster.toMessage();
   }
@@ -101,8 +100,8 @@ export class RosterExchange {
   async syncWithEndpoint(endpoint: string): Promise<boolean> {
     const { peers, roster } = this.agent;
     if (roster === undefined) return false;
-    const reply = await peers.sendRosterTo(endpoint, roster.toMessage(), ROSTER_TIMEOUT_MS, 'members');
-    if (reply.ok) budgetOf({ unknownAt: endpoint }).measure(() => roster.merge(reply.value, 'later'));
+    const reply = await peers.sendRosterTo(endpoint, roster.toMessage(), ROSTER_TIMEOUT_MS);
+    if (reply.ok) roster.merge(reply.value);
     return reply.ok;
   }
 
@@ -116,15 +115,12 @@ export class RosterExchange {
 
   /** Exchanges rosters with one member. Returns false if the member is unreachable. */
   async syncWithNode(id: number): Promise<boolean> {
-    const { peers, roster } = this.agent;
+    const { roster } = this.agent;
     if (roster === undefined) return true;
-    const member = peers.otherMembers.find((node) => node.id === id);
-    if (member === undefined) return false;
     // Send only the 32-byte digest at first, because the two rosters are usually equal.
     const received = await this.send(id, { ...EMPTY_ROSTER, digest: roster.digest() });
     if (received === undefined) return false;
-    // Verifying the signatures costs far more than decoding the reply.
-    budgetOf(member).measure(() => roster.merge(received, 'later'));
+    roster.merge(received);
     return roster.digest().equals(received.digest) || (await this.send(id, roster.toMessage())) !== undefined;
   }
 
@@ -157,7 +153,7 @@ export class RosterExchange {
       certificates: successor.map(({ certPem }) => certPem),
       authority: roster.toMessage().authority,
     };
-    await peers.sendRosterTo(`${address}:${port}`, notice, ROSTER_TIMEOUT_MS, 'former-members-too');
+    await peers.notifyFormerMember({ address, port }, notice, ROSTER_TIMEOUT_MS);
   }
 
   private unreachableMembers(): ClusterNode[] {

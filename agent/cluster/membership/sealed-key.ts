@@ -81,7 +81,7 @@ export function verifyChallengeSignature(
   return verify(null, signedPayload(nonce, requestPem), publicKey, signature);
 }
 
-/** Returns whether untrusted input has the form of a sealed key and a public key. */
+/** Returns whether a machine's input has the form of a sealed key and a public key. */
 export function isSealedKey({ sealedKey, publicKey }: SealedKey): boolean {
   return sealedKey !== '' && sealedKey.length <= MAX_SEALED_LENGTH && KEY.test(publicKey);
 }

@@ -1,8 +1,7 @@
-// Checks the header of every HTTP/2 frame from a peer that is not trusted, before Node.js parses the frame.
+// Checks the header of every HTTP/2 frame from a peer that is not a member, before Node.js parses the frame.
 // The parser, nghttp2, runs in the agent's own process, and before version 1.68.1 aborts that process on a frame
 // of the wrong size (CVE-2026-27135). A distribution may link such a version. Node.js 26.8 aborts if a new stream
 // follows in the chunk in which the session was destroyed, so the filter starts a new chunk for each stream.
-import type { Http2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { coalesceQueuedChunks } from '../../platform/daemon/coalesce-chunks';
@@ -77,16 +76,16 @@ export class FrameFilter extends Duplex {
   /** Runs during a write, and after the last one. */
   private writeTimer: NodeJS.Timeout | undefined;
 
-  /** @param sliceKey names the sender, if the connection shares a time slice; see `shareReadSlice` */
+  /** @param options.sharesReadSlice see `shareReadSlice` */
   constructor(
     readonly socket: Socket,
     peer: Role,
-    sliceKey?: number | string,
+    { sharesReadSlice = false }: { readonly sharesReadSlice?: boolean } = {},
   ) {
     // The filter queues the parts of one chunk at most, because a high-water mark counts bytes and not objects.
     super({ readableHighWaterMark: 0 });
     coalesceQueuedChunks(socket);
-    if (sliceKey !== undefined) shareReadSlice(socket, sliceKey);
+    if (sharesReadSlice) shareReadSlice(socket);
     const check = createFrameCheck(peer);
     socket.setNoDelay();
     socket.on('data', (chunk: Buffer) => {
@@ -138,14 +137,4 @@ export class FrameFilter extends Duplex {
     this.socket.destroy();
     done(null);
   }
-}
-
-/**
- * Makes `session.socket` the real socket of a filtered session, because grpc-js reads the peer's address and
- * certificate there. Does nothing for any other session.
- */
-export function exposeFilteredSocket(session: Http2Session | undefined): void {
-  // Node.js wraps a stream that is not a socket, and keeps the stream in this property.
-  const { stream } = (session?.socket ?? {}) as { stream?: unknown };
-  if (stream instanceof FrameFilter) Object.defineProperty(session, 'socket', { value: stream.socket });
 }

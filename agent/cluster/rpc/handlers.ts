@@ -5,7 +5,6 @@ import {
   status,
   type handleUnaryCall,
   type sendUnaryData,
-  type Metadata,
   type Server,
   type ServerUnaryCall,
   type ServiceDefinition,
@@ -27,8 +26,6 @@ export type MethodsOf<Handlers> = {
 export interface ServiceBinding {
   readonly service: ServiceDefinition;
   readonly handlers: UntypedServiceImplementation;
-  /** Can hold back a call whose turn in the fair queue has come, by calling `start` later. */
-  readonly admit?: (call: Call, start: (error?: CallError) => void) => void;
 }
 
 /** A gRPC error status, which can fail both unary and streaming calls. */
@@ -39,7 +36,6 @@ export interface CallError {
 
 type Call = EventEmitter & {
   readonly cancelled: boolean;
-  readonly metadata: Metadata;
   readonly request: object;
   getPeer(): string;
 };
@@ -70,29 +66,20 @@ export function addServices(server: Server, bindings: readonly ServiceBinding[],
 
 /** Wraps a service's handlers with the fair queuing and error isolation that `addServices` describes. */
 export function guardHandlers(
-  { service, handlers, admit = (_call, start) => start() }: ServiceBinding,
+  { service, handlers }: ServiceBinding,
   caller?: string,
 ): UntypedServiceImplementation {
   return Object.fromEntries(
     Object.entries(handlers).map(([name, handler]) => {
       const handle = catchEventErrors(handler as Handler);
-      return [name, service[name]?.requestStream === true ? handle : withFairQueue(handle, caller, admit)];
+      return [name, service[name]?.requestStream === true ? handle : withFairQueue(handle, caller)];
     }),
   );
 }
 
 const addressOf = (call: Pick<Call, 'getPeer'>): string => call.getPeer().replace(/:\d+$/, '');
 
-/** Runs `work` once the response that a handler has just given to a remote caller has been serialized. */
-export function afterQueuedResponse(call: Pick<Call, 'getPeer'>, work: () => void): void {
-  enqueueFairly(addressOf(call), work);
-}
-
-function withFairQueue(
-  handle: Handler,
-  caller: string | undefined,
-  admit: NonNullable<ServiceBinding['admit']>,
-): Handler {
+function withFairQueue(handle: Handler, caller: string | undefined): Handler {
   return (call, respond) => {
     const callerKey = caller ?? addressOf(call);
     // Responses go through the queue too, because many responses can become ready together and `respond`
@@ -101,18 +88,18 @@ function withFairQueue(
       respond &&
       ((...reply: Parameters<typeof respond>): void =>
         void enqueueFairly(callerKey, () => respond(...reply)));
-    const start = (denial?: CallError): void => {
+    const start = (): void => {
       try {
         call.off('cancelled', dequeue);
         if (call.cancelled) return;
-        const error = denial ?? checkByRequest.get(call.request)?.(call.request);
+        const error = checkByRequest.get(call.request)?.(call.request);
         (error === undefined ? handle : (refuseCall(error) as Handler))(call, queuedRespond);
       } catch (error) {
         queuedRespond?.(toInternalError(error));
       }
     };
-    const dequeue = enqueueFairly(callerKey, () => admit(call, start));
-    // A canceled call no longer counts against any limit, so the queue must not keep the call in memory.
+    const dequeue = enqueueFairly(callerKey, start);
+    // The queue must not keep a canceled call in memory.
     call.on('cancelled', dequeue);
   };
 }

@@ -4,9 +4,18 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { formatRefusal } from '../../../proto/errors';
 import type { Config } from '../../platform/config/config';
 import { replaceFile, syncDirectory } from '../../platform/daemon/replace-file';
-import { commonNameIn, kindOf, memberOf, tenureOf, type MemberKind, type NamedMember } from './member-names';
+import {
+  commonNameIn,
+  kindOf,
+  memberOf,
+  tenureOf,
+  whyRetiredName,
+  type MemberKind,
+  type NamedMember,
+} from './member-names';
 import type { TlsFiles } from './peer-client';
 import { isIssuedBy } from './member-certificate';
 
@@ -45,7 +54,7 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
 
   /**
    * @param isRejected see `TlsFiles.isRejected`
-   * @throws if the files named in the configuration cannot be read
+   * @throws if the files named in the configuration cannot be read, or hold a certificate of a retired kind
    */
   constructor(
     private readonly config: Pick<Config, 'node' | 'paths' | 'tls'>,
@@ -55,6 +64,8 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
     this.ca = readFileSync(config.tls.ca);
     this.directory = join(config.paths.lib, 'identity');
     this.pair = readPair(config.tls);
+    const retired = whyRetiredName(commonNameIn(this.certificate.subject));
+    if (retired !== undefined) throw new Error(formatRefusal(retired));
     this.reload();
   }
 
@@ -67,7 +78,7 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   get files(): CertificateFiles {
     return this.pair;
   }
-  /** The kind of member (trusted, untrusted or rootless) that this node's certificate states. */
+  /** The kind of member (full node, worker or rootless agent) that this node's certificate states. */
   get kind(): MemberKind {
     return kindOf(memberOf(commonNameIn(this.certificate.subject)) ?? {});
   }

@@ -1,13 +1,14 @@
 // Encodes and parses the common name (CN) of a member's certificate. The CN states the node ID and one of
 // three kinds of member:
-// - `krg-node-ID`: a trusted node, whose claims about any user are accepted.
-// - `krg-host-ID`: an untrusted node, which runs other nodes' processes but cannot control other nodes.
+// - `krg-node-ID`: a full node.
+// - `krg-worker-ID`: a worker, which runs the processes of other nodes' users but is no home node.
 // - `krg-tasks-ID-UID-GID-NAMES`: a rootless agent, which runs only one user's JavaScript tasks. NAMES is
 //   `USER:GROUP` in base64url.
 //
 // If the node ID had an earlier holder, the CN ends with `.TENURE`; see `NamedMember.tenure`.
 //
 // This module is separate from certificates.ts, so that a running agent need not load the X.509 libraries.
+import { refusal, type Refusal } from '../../../proto/errors';
 import { CLUSTER_SIZES, isNodeId, type ClusterSize } from '../../../proto/pid';
 
 /**
@@ -22,15 +23,10 @@ export interface Owner {
   readonly groupName: string;
 }
 
-/** The trust level of a member. A member with neither field is a trusted node. */
+/** The role of a member. A member with neither field is a full node. */
 export interface MemberKind {
   /** Set for a rootless agent, which runs only this user's tasks. */
   readonly owner?: Owner;
-  /**
-   * True for an untrusted node, where an attacker may be root. Such a node runs guests but has no control
-   * over other nodes.
-   */
-  readonly isUntrusted?: boolean;
   /** True for a worker, which runs users' processes but is no home node; see worker-placement.ts. */
   readonly isWorker?: boolean;
 }
@@ -47,23 +43,25 @@ export interface NamedMember extends MemberKind {
 
 type CommonName = string | string[] | undefined;
 
-const TRUSTED_NAME_PATTERN = /^krg-node-([1-9]\d*)$/;
-// The other kinds have different prefixes, so that code that checks for a trusted node never matches them by
+const FULL_NAME_PATTERN = /^krg-node-([1-9]\d*)$/;
+// The other kinds have different prefixes, so that code that checks for a full node never matches them by
 // accident.
-const UNTRUSTED_NAME_PATTERN = /^krg-host-([1-9]\d*)$/;
+const WORKER_NAME_PATTERN = /^krg-worker-([1-9]\d*)$/;
+// Earlier versions gave this name to untrusted nodes. Such a name denotes no member.
+const RETIRED_NAME_PATTERN = /^krg-host-([1-9]\d*)(\.\d+)?$/;
 const ROOTLESS_NAME_PATTERN = /^krg-tasks-([1-9]\d*)-([1-9]\d*)-([1-9]\d*)-([\w-]+)$/;
 const TENURE_PATTERN = /^(.*)\.([1-9]\d{0,14})$/;
 const MAX_OWNER_NAMES_BYTES = 96; // keeps the certificate within the limits of the roster and the handshake
 const INVALID_UID = 2 ** 32 - 1; // (uid_t) -1, which the setuid family treats as "leave unchanged"
 
 /** Copies only the `MemberKind` fields of a member, for example to issue a new certificate. */
-export function kindOf({ owner, isUntrusted }: MemberKind): MemberKind {
-  return { ...(owner === undefined ? {} : { owner }), ...(isUntrusted === true ? { isUntrusted } : {}) };
+export function kindOf({ owner, isWorker }: MemberKind): MemberKind {
+  return { ...(owner === undefined ? {} : { owner }), ...(isWorker === true ? { isWorker } : {}) };
 }
 
-/** Returns whether a member is a trusted node: neither an untrusted node nor a rootless agent. */
-export function isTrustedKind({ owner, isUntrusted }: MemberKind): boolean {
-  return owner === undefined && isUntrusted !== true;
+/** Returns whether a member is a full node: neither a worker nor a rootless agent. */
+export function isFullNode({ owner, isWorker }: MemberKind): boolean {
+  return owner === undefined && isWorker !== true;
 }
 
 /** Returns the tenure of a member, or 0 for the first holder of an ID and for no member. */
@@ -77,23 +75,23 @@ export function isSameHolder(left: NamedMember, right: NamedMember): boolean {
 }
 
 /** Returns the common name for a member's certificate. */
-export function commonNameOf({ id, owner, isUntrusted, tenure = 0 }: NamedMember): string {
+export function commonNameOf({ id, owner, isWorker, tenure = 0 }: NamedMember): string {
   const suffix = tenure === 0 ? '' : `.${tenure}`;
   if (owner !== undefined) return `krg-tasks-${id}-${owner.uid}-${owner.gid}-${encodeNames(owner)}${suffix}`;
-  return isUntrusted === true ? `krg-host-${id}${suffix}` : `krg-node-${id}${suffix}`;
+  return isWorker === true ? `krg-worker-${id}${suffix}` : `krg-node-${id}${suffix}`;
 }
 
 /**
- * Returns the ID of the trusted node that a common name denotes, such as 3 for `krg-node-3`. Returns
+ * Returns the ID of the full node that a common name denotes, such as 3 for `krg-node-3`. Returns
  * undefined for any other name, and for a certificate with several common names.
  */
-export function trustedNodeIdOf(commonName: CommonName): number | undefined {
+export function fullNodeIdOf(commonName: CommonName): number | undefined {
   const member = memberOf(commonName);
-  return member !== undefined && isTrustedKind(member) ? member.id : undefined;
+  return member !== undefined && isFullNode(member) ? member.id : undefined;
 }
 
 /**
- * Parses the common name of a trusted node, an untrusted node or a rootless agent. Returns undefined for any
+ * Parses the common name of a full node, a worker or a rootless agent. Returns undefined for any
  * other name.
  */
 export function memberOf(commonName: CommonName): NamedMember | undefined {
@@ -103,11 +101,17 @@ export function memberOf(commonName: CommonName): NamedMember | undefined {
   return member === undefined || tenure === undefined ? member : { ...member, tenure: Number(tenure) };
 }
 
+/** Returns the refusal with the upgrade step if the common name is that of an earlier version's untrusted node. */
+export function whyRetiredName(commonName: CommonName): Refusal | undefined {
+  const id = RETIRED_NAME_PATTERN.exec(String(commonName))?.[1];
+  return id === undefined ? undefined : refusal('untrusted-certificate', { id: Number(id) });
+}
+
 function parseName(name: string): NamedMember | undefined {
-  const trustedId = Number(TRUSTED_NAME_PATTERN.exec(name)?.[1]);
-  if (isNodeId(trustedId)) return { id: trustedId };
-  const untrustedId = Number(UNTRUSTED_NAME_PATTERN.exec(name)?.[1]);
-  return isNodeId(untrustedId) ? { id: untrustedId, isUntrusted: true } : parseRootlessName(name);
+  const fullId = Number(FULL_NAME_PATTERN.exec(name)?.[1]);
+  if (isNodeId(fullId)) return { id: fullId };
+  const workerId = Number(WORKER_NAME_PATTERN.exec(name)?.[1]);
+  return isNodeId(workerId) ? { id: workerId, isWorker: true } : parseRootlessName(name);
 }
 
 function parseRootlessName(commonName: string): NamedMember | undefined {

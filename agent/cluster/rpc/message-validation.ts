@@ -9,11 +9,9 @@ import {
   type ServerInterceptor,
 } from '@grpc/grpc-js';
 import { validateMessage, requestTypes } from '../../../proto/validate';
-import { ConnectionCounter, MAX_CONNECTIONS_PER_USER } from '../../platform/native/peer-credentials';
-import { checkAgainBeforeHandler } from './handlers';
-import { UNTRUSTED_NODE_RULES } from './untrusted-authorization';
-import { memberOf, type MemberKind, type NamedMember, type Owner } from './member-names';
-import { withOwnerIdentity } from './peer-authorization';
+import { checkAgainBeforeHandler, type CallError } from './handlers';
+import { memberOf, type MemberKind, type NamedMember } from './member-names';
+import { WORKER_DENIED_METHODS, withOwnerIdentity } from './peer-authorization';
 
 /**
  * Returns the reason for denying a request, or undefined to allow the request. `caller` and `kind` come from
@@ -30,7 +28,7 @@ export type Authorizer = (
 /**
  * Creates the interceptor for one service, for use in a server's `interceptors` option.
  *
- * @param self this node's ID; a call from this node to itself always counts as a call from a trusted node
+ * @param self this node's ID; a call from this node to itself always counts as a call from a full node
  */
 export function guardMessages(
   service: 'Peer' | 'TaskHost' | 'Local' | 'Tasks',
@@ -39,7 +37,6 @@ export function guardMessages(
 ): ServerInterceptor {
   const types = requestTypes(service);
   const isLocal = service === 'Local' || service === 'Tasks';
-  const openCalls = new Map(Object.keys(types).map((method) => [method, new ConnectionCounter()]));
   return ({ path }, call) => {
     // Other services on the same port have their own interceptors.
     if (!path.startsWith(`/krg.${service}/`)) return new ServerInterceptingCall(call);
@@ -47,9 +44,9 @@ export function guardMessages(
     const { id = 0, ...named }: Partial<NamedMember> =
       memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN) ?? {};
     const kind = id === self ? {} : named;
-    const { owner, isUntrusted }: MemberKind = kind;
-    const isForbiddenMethod = isUntrusted === true && UNTRUSTED_NODE_RULES[method] === undefined;
-    const checkAuthorization = (message: object): CallRejection | undefined => {
+    const { owner, isWorker }: MemberKind = kind;
+    const isForbiddenMethod = isWorker === true && WORKER_DENIED_METHODS.has(method);
+    const checkAuthorization = (message: object): CallError | undefined => {
       const reason = authorize(method, message, id, kind);
       return reason === undefined
         ? undefined
@@ -66,10 +63,8 @@ export function guardMessages(
       checkAgainBeforeHandler(message, checkAuthorization);
       pass(message);
     });
-    if (owner !== undefined)
-      limitRootlessCalls(openCalls.get(method), owner, listener, (refusal) => call.sendStatus(refusal));
     const responder = new ResponderBuilder().withStart((next) => {
-      // Check rootless agents, and untrusted nodes that call a forbidden method, when the call starts,
+      // Check rootless agents, and workers that call a forbidden method, when the call starts,
       // because a streaming handler runs before any message arrives.
       const refusal = owner === undefined && !isForbiddenMethod ? undefined : checkAuthorization({});
       if (refusal === undefined) next(listener.build());
@@ -77,32 +72,4 @@ export function guardMessages(
     });
     return new ServerInterceptingCall(call, responder.build());
   };
-}
-
-interface CallRejection {
-  readonly code: status;
-  readonly details: string;
-}
-
-// Limits a user's open calls per method, over all of the user's rootless agents, to the number of local
-// connections that a user may have. Some calls stay open for weeks.
-function limitRootlessCalls(
-  openCalls: ConnectionCounter | undefined,
-  owner: Owner,
-  listener: ServerListenerBuilder,
-  reject: (refusal: CallRejection) => void,
-): void {
-  let isCounted = false;
-  // grpc-js calls onCancel however a call ends, but only if the call has received its metadata.
-  listener
-    .withOnReceiveMetadata((metadata, pass) => {
-      isCounted = openCalls?.acquire(owner) === 'accept';
-      if (isCounted) return pass(metadata);
-      openCalls?.release(owner);
-      reject({
-        code: status.RESOURCE_EXHAUSTED,
-        details: `user ${owner.uid} has reached the limit of ${MAX_CONNECTIONS_PER_USER} concurrent calls of this method`,
-      });
-    })
-    .withOnCancel(() => isCounted && openCalls?.release(owner));
 }

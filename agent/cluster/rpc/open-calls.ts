@@ -1,4 +1,4 @@
-// The gRPC interceptor that limits the open calls of each user or untrusted node, over all connections.
+// The gRPC interceptor that limits the open calls of each local user, over all connections.
 // Partly received requests and unread responses consume the agent's memory.
 import {
   ResponderBuilder,
@@ -21,8 +21,7 @@ const counts = new Map<number, number>();
 /**
  * Creates the interceptor, for use in a server's `interceptors` option.
  *
- * @param userOf returns the caller's UID, or the negated node ID for an untrusted node; 0 (root) and
- *   undefined are exempt from the limit
+ * @param userOf returns the caller's UID; 0 (root) and undefined are exempt from the limit
  */
 export function limitOpenCalls(userOf: (call: Call) => number | undefined): ServerInterceptor {
   return ({ path }, call) => {
@@ -41,7 +40,7 @@ export function limitOpenCalls(userOf: (call: Call) => number | undefined): Serv
         if (count >= MAX_OPEN_CALLS)
           return call.sendStatus({
             code: status.RESOURCE_EXHAUSTED,
-            details: `${uid < 0 ? `node ${-uid}` : `user ${uid}`} has reached the limit of ${MAX_OPEN_CALLS} concurrent calls`,
+            details: `user ${uid} has reached the limit of ${MAX_OPEN_CALLS} concurrent calls`,
           });
         isCounted = true;
         counts.set(uid, count + 1);

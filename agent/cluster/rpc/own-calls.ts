@@ -34,22 +34,20 @@ type Handler = (call: { readonly request: object }, respond: Respond) => void;
 /**
  * Returns the calls that bypass gRPC, by method name.
  *
- * @param self this node's ID
  * @param whyDenied returns why this node may not make a call, or undefined if the call is allowed
  */
 export function createOwnCalls(
   handlers: PeerHandlers,
-  self: number,
   whyDenied: (method: string, request: object) => string | undefined,
 ): ReadonlyMap<string, OwnCall> {
   const serve = (method: (typeof METHODS)[number], sent: object, respond: Respond): void =>
-    transmit(method, 'request', sent, self, respond, (request) => {
+    transmit(method, 'request', sent, respond, (request) => {
       const reason = whyDenied(method, request);
       if (reason !== undefined)
         return respond({ code: status.PERMISSION_DENIED, details: `${method}: ${reason}` });
       (handlers[method] as unknown as Handler)({ request }, (error, reply) =>
         error === null
-          ? transmit(method, 'response', reply, self, respond, (received) => respond(null, received))
+          ? transmit(method, 'response', reply, respond, (received) => respond(null, received))
           : respond(error),
       );
     });
@@ -69,13 +67,12 @@ function transmit(
   method: string,
   direction: 'request' | 'response',
   message: unknown,
-  self: number,
   fail: (error: CallError) => void,
   receive: (message: object) => void,
 ): void {
   try {
     const bytes = packageDefinition['krg.Peer']?.[method]?.[`${direction}Serialize`](message);
-    const decoded = decodeMessage(`/krg.Peer/${method}`, direction, bytes ?? Buffer.alloc(0), { id: self });
+    const decoded = decodeMessage(`/krg.Peer/${method}`, direction, bytes ?? Buffer.alloc(0), 'node');
     if ('message' in decoded) receive(decoded.message as object);
     else fail({ code: status.INVALID_ARGUMENT, details: `${method}: ${decoded.problem}` });
   } catch (error) {

@@ -4,7 +4,6 @@
 import type { Actor__Output, PeerHandlers } from '../../../proto';
 import { homeNode, parseAlias } from '../../../proto/pid';
 import type { MethodsOf } from './handlers';
-import { untrustedDenialReason, type UntrustedRequest } from './untrusted-authorization';
 import type { MemberKind, Owner } from './member-names';
 
 type Method = keyof MethodsOf<PeerHandlers>;
@@ -21,7 +20,6 @@ type CallerRole = 'any' | 'home' | 'source' | 'target' | 'sender';
 /** The required caller role for every method of the Peer service. */
 export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   ListProcesses: 'any',
-  Placements: 'any',
   ProcView: 'any',
   ProcFile: 'any',
   Log: 'any',
@@ -93,7 +91,6 @@ export const ROOTLESS_METHODS: ReadonlySet<string> = new Set<Method>([
   'Roster',
   'Renew',
   'ListProcesses',
-  'Placements',
   'Log',
   'Watch',
   'History',
@@ -108,6 +105,20 @@ export const ROOTLESS_METHODS: ReadonlySet<string> = new Set<Method>([
 
 const ALLOWED_CALLER_BY_METHOD: ReadonlyMap<string, CallerRole> = new Map(Object.entries(ALLOWED_CALLERS));
 
+/** The methods that a worker may not call: those of a home node, and those that change another node's state. */
+export const WORKER_DENIED_METHODS: ReadonlySet<string> = new Set([
+  ...ALLOWED_CALLER_BY_METHOD.keys().filter((method) => ALLOWED_CALLER_BY_METHOD.get(method) === 'home'),
+  ...(['SetBalance', 'Drain', 'Power', 'TakeAuthority', 'ExchangeQueues'] satisfies Method[]),
+]);
+
+/** The methods that act on a process with the permissions of the request's actor. */
+const ACTING_METHODS: ReadonlySet<string> = new Set<Method>([
+  'Migrate',
+  'Checkpoint',
+  'Control',
+  'Capabilities',
+]);
+
 /**
  * Looks up the nodes involved in this node's migrations. For an unknown tree, `sourceOf` and `targetOf`
  * return undefined; the call is then allowed, and the handler reports the error.
@@ -121,7 +132,12 @@ export interface MigrationEndpoints {
   remoteNodeOf(pid: number): number | undefined;
 }
 
-interface PeerRequestFields extends UntrustedRequest {
+interface PeerRequestFields {
+  readonly pid?: number;
+  readonly tree?: { readonly pid: number } | null;
+  readonly actor?: { readonly uid: number } | null;
+  readonly settings?: readonly object[];
+  readonly changes?: readonly object[];
   readonly from?: number;
   readonly description?: { readonly tree?: { readonly pid: number } | null } | null;
 }
@@ -144,7 +160,7 @@ export function withOwnerIdentity<Message extends object>(owner: Owner, message:
 }
 
 /**
- * The part of `callDenialReason` that restricts untrusted nodes and rootless agents. A cluster of one user's
+ * The part of `callDenialReason` that restricts workers and rootless agents. A cluster of one user's
  * rootless agents needs no other check.
  *
  * @param remoteNodeOf returns the node that runs a remote tree whose home is this node
@@ -152,15 +168,26 @@ export function withOwnerIdentity<Message extends object>(owner: Owner, message:
  */
 export function memberKindDenialReason(
   method: string,
-  request: UntrustedRequest,
+  request: PeerRequestFields,
   caller: number,
-  { owner, isUntrusted }: MemberKind,
+  { owner, isWorker }: MemberKind,
   remoteNodeOf: MigrationEndpoints['remoteNodeOf'] = () => undefined,
 ): string | undefined {
-  if (isUntrusted === true) return untrustedDenialReason(method, request, caller, remoteNodeOf);
+  if (isWorker === true && !isAllowedForWorker(method, request, remoteNodeOf(request.pid ?? 0) === caller))
+    return `node ${caller} is a worker and may not make this call`;
   return owner === undefined || ROOTLESS_METHODS.has(method)
     ? undefined
     : `node ${caller} is a rootless agent and may not make this call`;
+}
+
+// A worker's agent acts as root only for its own guests, as when its scheduler sends them on.
+function isAllowedForWorker(
+  method: string,
+  { actor, settings = [], changes }: PeerRequestFields,
+  isItsGuest: boolean,
+): boolean {
+  const actsAsRoot = ACTING_METHODS.has(method) && actor?.uid === 0 && changes?.length !== 0;
+  return !WORKER_DENIED_METHODS.has(method) && settings.length === 0 && (!actsAsRoot || isItsGuest);
 }
 
 /**
@@ -210,10 +237,10 @@ export function taskDenialReason(
   { start }: { readonly start?: ({ readonly pid: number } & NamedUser) | null },
   caller: number,
   owner?: Owner,
-  { isUntrusted }: MemberKind = {},
+  { isWorker }: MemberKind = {},
 ): string | undefined {
   if (caller === 0) return 'the caller is not a cluster member';
-  if (isUntrusted === true) return `node ${caller} is untrusted and may not send tasks to other nodes`;
+  if (isWorker === true) return `node ${caller} is a worker and may not send tasks to other nodes`;
   if (start === undefined || start === null) return undefined;
   const home = homeNode(start.pid) ?? parseAlias(start.pid)?.node;
   if (home !== caller) return `only the home node of ${start.pid} may start it, not node ${caller}`;
@@ -255,7 +282,7 @@ export function foreignGroupReason(
 
 /**
  * Returns whether `actor` may control the tasks of this rootless agent, as only the owner and root on a
- * trusted node may. Always true without `owner`, as in a cluster that belongs to a single user.
+ * node may. Always true without `owner`, as in a cluster that belongs to a single user.
  */
 export function isOwnerOrRoot(actor: Actor__Output | null, owner: Owner | undefined): boolean {
   return owner === undefined || (actor !== null && (actor.uid === 0 || isOwner(actor, owner)));

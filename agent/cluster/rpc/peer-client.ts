@@ -23,12 +23,11 @@ import {
   type Result,
 } from '../../../proto';
 import { classifyConnectionError, CONNECTION_FAILURES } from '../../../proto/connection-failure';
-import { decodeRefusal, refusal, refused } from '../../../proto/errors';
-import { createGatedClient } from './gate';
+import { decodeRefusal, formatRefusal, refusal, refused } from '../../../proto/errors';
+import { createGatedClient, type Sender } from './gate';
 import type { MethodsOf } from './handlers';
-import { memberOf, type NamedMember } from './member-names';
+import { memberOf, whyRetiredName, type NamedMember } from './member-names';
 import { TLS_PARAMETERS } from './tls-parameters';
-import type { Sender } from './peer-budget';
 
 export interface TlsFiles {
   readonly ca: Buffer;
@@ -86,18 +85,19 @@ export function clientContext({ ca, cert, key }: TlsFiles): SecureContext {
 
 /**
  * Creates a client for one node's Peer service, with a dedicated connection. The server's certificate must
- * name `server`, or any member if only the address of `server` is known.
+ * name `server`, or any member if the ID of `server` is `ANY_MEMBER`.
  */
 export function createPeerClient(
   address: string,
-  server: Sender,
+  server: NamedMember,
   tls: TlsFiles,
   options: Readonly<Record<string, number>> = {},
 ): PeerClient {
-  const nodeId = 'id' in server ? server.id : ANY_MEMBER;
+  const nodeId = server.id;
+  const sender: Sender = nodeId === ANY_MEMBER || server.owner !== undefined ? 'other' : 'node';
   // The TLS server name (SNI) must not be an IP address (RFC 6066). The name is otherwise unused: the node ID
   // in the certificate authenticates the server.
-  return createGatedClient('Peer', server, address, peerCredentials(nodeId, tls), {
+  return createGatedClient('Peer', sender, address, peerCredentials(nodeId, tls), {
     ...CLIENT_OPTIONS,
     ...options,
     'grpc.ssl_target_name_override': `krg-node-${nodeId}`,
@@ -120,7 +120,8 @@ export function certificateCheck(
 ): (host: string, certificate: PeerCertificate) => Error | undefined {
   return (_host, certificate) => {
     const subject = certificate.subject.CN;
-    const member = memberOf(subject);
+    const [member, retired] = [memberOf(subject), whyRetiredName(subject)];
+    if (retired !== undefined) return new Error(formatRefusal(retired));
     if (member === undefined || (nodeId !== ANY_MEMBER && member.id !== nodeId))
       return new Error(`expected the certificate of node ${nodeId}, but received that of ${String(subject)}`);
     return tls.isRejected?.(member) === true

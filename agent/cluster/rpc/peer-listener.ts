@@ -5,9 +5,10 @@ import { X509Certificate } from 'node:crypto';
 import { createServer as createTcpServer, type Socket } from 'node:net';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import type { Identity } from './identity';
-import { commonNameIn, memberOf, type MemberKind, type NamedMember } from './member-names';
+import type { Refusal } from '../../../proto';
+import type { Sender } from './gate';
+import { commonNameIn, isFullNode, memberOf, whyRetiredName, type NamedMember } from './member-names';
 import { RELAY_PROTOCOL } from './relay-socket';
-import { ConnectionCounter } from '../../platform/native/peer-credentials';
 import type { Roster } from './roster';
 import { createTlsServer, HandshakeLimiter } from './handshake-limiter';
 import { TLS_PARAMETERS } from './tls-parameters';
@@ -24,8 +25,10 @@ export interface PeerListener {
 }
 
 interface ConnectionHandlers {
-  readonly call: (socket: TLSSocket, sender: NamedMember) => void;
+  readonly call: (socket: TLSSocket, sender: Sender) => void;
   readonly relay: (socket: TLSSocket, node: number) => void;
+  /** Called once for each certificate of a kind that earlier versions issued. */
+  readonly retired?: (refusal: Refusal, address: string) => void;
 }
 
 function contextOf({ ca, cert, key }: TlsFiles): SecureContextOptions {
@@ -57,17 +60,17 @@ export async function listenForPeers(
 ): Promise<PeerListener> {
   const openSockets = new Set<Socket>();
   const handshakeLimiter = new HandshakeLimiter();
-  const [rootlessCounter, untrustedCounter] = [new ConnectionCounter(), new ConnectionCounter()];
+  const reportedNames = new Set<unknown>();
   const nodeBySocket = new Map<TLSSocket, NamedMember>();
   const self = memberOf(commonNameIn(new X509Certificate(tls.cert).subject))?.id;
-  const admitByKind = (socket: TLSSocket, node: number, { owner, isUntrusted }: MemberKind): boolean => {
-    const [counter, caller] =
-      isUntrusted === true ? [untrustedCounter, { uid: node }] : [rootlessCounter, owner];
-    if (caller === undefined) return true;
-    // These members are never the home node of a migrated process, so they need no relay.
-    if (socket.alpnProtocol === RELAY_PROTOCOL) return false;
-    socket.once('close', () => counter.release(caller));
-    return counter.acquire(caller) === 'accept';
+  const reportIfRetired = (
+    commonName: string | string[] | undefined,
+    { remoteAddress = '' }: Socket,
+  ): void => {
+    const reason = whyRetiredName(commonName);
+    if (reason === undefined || reportedNames.has(commonName)) return;
+    reportedNames.add(commonName);
+    handlers.retired?.(reason, remoteAddress);
   };
   // A node trusts itself, but not whoever holds one of its former keys.
   const hasOwnKey = ({ publicKey }: X509Certificate): boolean =>
@@ -77,15 +80,19 @@ export async function listenForPeers(
     // is still valid.
     if (socket.isSessionReused()) return false;
     const certificate = verifiedCertificateOf(socket);
-    const member = memberOf(socket.getPeerCertificate().subject?.CN);
-    if (certificate === undefined || member === undefined) return false;
+    if (certificate === undefined) return false;
+    const commonName = socket.getPeerCertificate().subject?.CN;
+    const member = memberOf(commonName);
+    if (member === undefined) return (reportIfRetired(commonName, socket), false);
     // First, because the certificate of an ID's next holder ends the membership of the previous holder.
     roster?.addCertificate(certificate.toString());
     if (tls.isRejected?.(member) === true) {
       roster?.reportRejected(certificate.toString(), socket.remoteAddress ?? '');
       return false;
     }
-    if (!(member.id === self ? hasOwnKey(certificate) : admitByKind(socket, member.id, member))) return false;
+    // Only a full node can be the home node of a migrated process, and only a home node dials a relay.
+    const mayUseProtocol = socket.alpnProtocol !== RELAY_PROTOCOL || isFullNode(member);
+    if (!(member.id === self ? hasOwnKey(certificate) : mayUseProtocol)) return false;
     nodeBySocket.set(socket, member);
     socket.once('close', () => nodeBySocket.delete(socket));
     return true;
@@ -103,7 +110,7 @@ export async function listenForPeers(
     const member = admitPeer(socket) ? nodeBySocket.get(socket) : undefined;
     if (member === undefined) socket.destroy();
     else if (socket.alpnProtocol === RELAY_PROTOCOL) handlers.relay(socket, member.id);
-    else handlers.call(socket, member.id === self ? { id: self } : member); // a node trusts itself
+    else handlers.call(socket, member.id === self || member.owner === undefined ? 'node' : 'other');
   });
   roster?.on('removed', () => {
     for (const [socket, member] of nodeBySocket) if (tls.isRejected?.(member) === true) socket.destroy();

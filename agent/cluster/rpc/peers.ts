@@ -2,21 +2,22 @@
 // member list), with a cached gRPC client for each member. This node has a client too, so that a migration to
 // or from this node uses the same calls as any other migration. See also own-calls.ts.
 import { EventEmitter } from 'node:events';
-import { connectivityState } from '@grpc/grpc-js';
+import { connectivityState, status } from '@grpc/grpc-js';
 import { ok, parseNode, refuse, type PeerClient, type Result } from '../../../proto';
 import { CALL_LIMITS } from '../../../proto/call-limits';
 import { SMALL_CLUSTER_PEERS } from '../swim/small-cluster';
 import type { Config } from '../../platform/config/config';
 import type { JoinTarget } from '../../platform/wire/frames';
+import type { Sender } from './gate';
 import type { Identity } from './identity';
-import { isSameHolder, isTrustedKind, kindOf, type ClusterNode, type NamedMember } from './member-names';
+import { isSameHolder, kindOf, type ClusterNode } from './member-names';
+import { sendOneWay } from './one-way-call';
 import type { OwnCall } from './own-calls';
-import { budgetOf } from './peer-budget';
-import { ProcessClaims, type ConfirmedGuests } from './process-claims';
 import { RelaySocket } from './relay-socket';
 import type { Roster } from './roster';
-import { claimedPids, filterReply } from './untrusted-filter';
+import { filterReply } from './rootless-filter';
 import {
+  ANY_MEMBER,
   callWithDeadline,
   createPeerClient,
   type UnaryCallback,
@@ -47,10 +48,6 @@ const GOSSIP_SIZE_LIMIT = { 'grpc.max_receive_message_length': CALL_LIMITS.Peer.
 // Limits responses from rootless agents, because this agent passes the responses on to every client that
 // queries the cluster. The largest legitimate message is a chunk of task state.
 const ROOTLESS_CLIENT_OPTIONS = { 'grpc.max_receive_message_length': 2 << 20 } as const;
-const PLACEMENTS_TIMEOUT_MS = 2000;
-const ALL_GUESTS_TIMEOUT_MS = 10_000; // precedes a drain, which is not urgent
-// The home nodes get at least this long to confirm a claim, even if the claim arrived at its call's deadline.
-const MIN_CONFIRM_TIMEOUT_MS = 500;
 const MAX_EARLY_RELAYS = 8; // far below the other node's limit on concurrent handshakes
 const EARLY_RELAY_TIMEOUT_MS = 1500; // half the time that the other node waits for JOIN
 const REPLACED_CLIENT_GRACE_MS = 10_000;
@@ -91,13 +88,6 @@ export class Peers extends EventEmitter<PeersEvents> {
   /** The connections from `dialRelayEarly`, by PID. */
   private readonly earlyRelays = new Map<number, RelaySocket>();
   private readonly undialable = new Set<number>();
-  private readonly claims = new ProcessClaims(
-    () => this.members,
-    async (home, timeoutMs = PLACEMENTS_TIMEOUT_MS) => {
-      const reply = await this.call(home, 'Placements', {}, timeoutMs);
-      return reply.ok ? reply.value.placements : [];
-    },
-  );
 
   constructor(
     private readonly config: Config,
@@ -194,17 +184,13 @@ export class Peers extends EventEmitter<PeersEvents> {
     return this.nodes.filter((node) => node.id !== this.self.id);
   }
 
-  /**
-   * Returns whether this node accepts the member's reports about other nodes. False for untrusted nodes and
-   * rootless agents, except for this node itself.
-   */
-  isTrusted(id: number): boolean {
-    return id === this.self.id || this.nodes.some((node) => node.id === id && node.isUntrusted !== true);
-  }
-
   /** Returns whether another member is a rootless agent, or is unknown. Its reports about other nodes do not count. */
   isRootless(id: number): boolean {
     return id !== this.self.id && !this.nodes.some((node) => node.id === id);
+  }
+
+  isTrusted(id: number): boolean {
+    return !this.isRootless(id);
   }
 
   /** All members, including rootless agents, which run only JavaScript tasks. */
@@ -241,8 +227,8 @@ export class Peers extends EventEmitter<PeersEvents> {
 
   /**
    * Calls a unary method of proto/peer.proto on a node, which may be this node. Example: `call(3, 'Locate', {
-   * pid }, 2000)`. The reply of an untrusted node or rootless agent contains only the claims that such a
-   * member may make (untrusted-filter.ts).
+   * pid }, 2000)`. The reply of a rootless agent contains only the claims that such a member may make
+   * (rootless-filter.ts).
    *
    * @returns the reply, or a refusal if the call fails (see `callRefusal` in peer-client.ts)
    * @throws if the ID has never belonged to the cluster
@@ -256,50 +242,26 @@ export class Peers extends EventEmitter<PeersEvents> {
     const ownCall = id === this.self.id ? this.ownCalls.get(name) : undefined;
     const anyClient = ownCall === undefined ? this.client(id) : { [name]: ownCall };
     const client = anyClient as unknown as Record<Name, UnaryCall<Name>>;
-    const sender = this.requireMember(id);
-    const deadlineMs = performance.now() + timeoutMs;
+    const { owner, ...sender } = this.requireMember(id);
     const result = await callWithDeadline<PeerReply<Name>>(
-      (options, done) => client[name](request, options, done),
+      (options, done) =>
+        client[name](request, options, (error, reply) => {
+          // grpc-js can keep a connection that the server has closed, and then fails every call on that connection.
+          const isStuck =
+            error?.code === status.INTERNAL && error.details.startsWith('Failed to start HTTP/2');
+          if (isStuck && this.clients.get(id) === anyClient) this.closeClient(id);
+          done(error, reply);
+        }),
       timeoutMs,
       this.route(id),
     );
-    if (!result.ok || id === this.self.id || isTrustedKind(sender)) return result;
-    const remainingMs = Math.max(MIN_CONFIRM_TIMEOUT_MS, deadlineMs - performance.now());
-    const pids = claimedPids(name, result.value);
-    const guests = await this.confirmGuests(sender, pids, remainingMs);
-    const filter = (): PeerReply<Name> => filterReply(name, result.value, { sender, request, guests });
-    if (pids.length === 0) return ok(budgetOf(sender).measure(filter));
-    // Many replies may have waited for the same answer of a home node.
-    const reply = await budgetOf(sender).measureWhenAllowed(
-      filter,
-      Math.max(deadlineMs, performance.now() + MIN_CONFIRM_TIMEOUT_MS),
-    );
-    return reply === undefined
-      ? refuse('peer-timeout', { ...this.route(id), seconds: Math.round(timeoutMs / 100) / 10 })
-      : ok(reply);
+    if (!result.ok || id === this.self.id || owner === undefined) return result;
+    return ok(filterReply(name, result.value, { ...sender, owner }, request));
   }
 
-  /**
-   * Asks the home nodes of `pids` which of those processes run on an untrusted node. Returns no guests for
-   * any other kind of member: a trusted node needs no confirmation, and a rootless agent's claims about other
-   * members' tasks never count.
-   */
-  async confirmGuests(
-    { id, isUntrusted }: ClusterNode,
-    pids: readonly number[],
-    timeoutMs = PLACEMENTS_TIMEOUT_MS,
-  ): Promise<ConfirmedGuests> {
-    return isUntrusted === true ? this.claims.confirm(id, pids, timeoutMs) : new Map();
-  }
-
-  /** Returns all processes that run on an untrusted node, according to their home nodes. */
-  guestsOn(id: number): Promise<ConfirmedGuests> {
-    return this.claims.allGuests(id, ALL_GUESTS_TIMEOUT_MS);
-  }
-
-  /** Returns a member as the sender of messages (see gate.ts). This node trusts itself, whatever its kind. */
-  senderOf(id: number): NamedMember {
-    return id === this.self.id ? { id } : this.requireMember(id);
+  /** Returns a member as the sender of messages. This node trusts itself, whatever its kind. */
+  senderOf(id: number): Sender {
+    return id === this.self.id || this.requireMember(id).owner === undefined ? 'node' : 'other';
   }
 
   /** Describes the connection to a node for error messages. Throws if the ID has never belonged to a node. */
@@ -316,11 +278,8 @@ export class Peers extends EventEmitter<PeersEvents> {
     endpoint: string,
     roster: PeerRequest<'Roster'>,
     timeoutMs: number,
-    accepted: 'members' | 'former-members-too',
   ): Promise<Result<PeerReply<'Roster'>>> {
-    const { ca, cert, key } = this.tls;
-    const tls = accepted === 'members' ? this.tls : { ca, cert, key };
-    const client = createPeerClient(endpoint, { unknownAt: endpoint }, tls, ROOTLESS_CLIENT_OPTIONS);
+    const client = createPeerClient(endpoint, { id: ANY_MEMBER }, this.tls, ROOTLESS_CLIENT_OPTIONS);
     try {
       return await callWithDeadline((options, done) => client.roster(roster, options, done), timeoutMs, {
         from: this.self.name,
@@ -332,13 +291,23 @@ export class Peers extends EventEmitter<PeersEvents> {
     }
   }
 
+  /** Sends roster entries to a former member, and ignores the reply. */
+  notifyFormerMember(
+    endpoint: Pick<ClusterNode, 'address' | 'port'>,
+    roster: PeerRequest<'Roster'>,
+    holdMs: number,
+  ): Promise<void> {
+    return sendOneWay(endpoint, this.tls, 'Roster', roster, holdMs);
+  }
+
   /** Returns the cached client for a node. Throws if the ID has never belonged to the cluster. */
   client(id: number): PeerClient {
     const cached = this.clients.get(id);
     if (cached !== undefined) return cached;
     const node = this.requireMember(id);
     const options = node.owner === undefined ? {} : ROOTLESS_CLIENT_OPTIONS;
-    const client = createPeerClient(`${node.address}:${node.port}`, this.senderOf(id), this.tls, options);
+    const server = id === this.self.id ? { id } : node; // this node trusts itself
+    const client = createPeerClient(`${node.address}:${node.port}`, server, this.tls, options);
     this.clients.set(id, client);
     return client;
   }

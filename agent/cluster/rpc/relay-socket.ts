@@ -2,13 +2,10 @@
 // connection carries the process's channels (pipes, sockets and terminal) as frames over mutual TLS, and
 // sends pings while idle.
 import { connect, type TLSSocket } from 'node:tls';
-import type { TimeBudget } from '../../platform/daemon/throttle';
 import { encodeFrame, encodeJoin, FRAME, type JoinTarget } from '../../platform/wire/frames';
 import { FramedSocket } from '../../platform/native/framed-socket';
 import type { NamedMember } from './member-names';
-import { budgetKey, isRestricted, budgetOf, type PeerBudget } from './peer-budget';
 import { certificateCheck, clientContext, type TlsFiles } from './peer-client';
-import { shareReadSlice } from './read-scheduling';
 
 /** The ALPN protocol name that selects a relay connection instead of gRPC on the agent's port. */
 export const RELAY_PROTOCOL = 'krg-relay';
@@ -21,34 +18,16 @@ const CONNECT_TIMEOUT_MS = 3000;
 // keepalive (peer-client.ts).
 const PING_AFTER_IDLE_MS = 5000;
 const PONG_TIMEOUT_MS = 3000;
-const MAX_PAUSE_MS = 1000; // short enough for the peer's pings to be answered in time
 
 // A peer that keeps sending requests, but reads none of the replies, is disconnected.
 const MAX_UNSENT_REPLIES = 1024;
-// The minimum charge for one frame, which is the estimated cost of forwarding the frame.
-const FRAME_COST_MS = 0.005;
 
 export interface RelayPeer extends NamedMember {
   readonly address: string;
   readonly port: number;
 }
 
-const frameBudgets = new WeakMap<PeerBudget, TimeBudget>();
-
-// Returns one object for all relays of a peer, so that the relays share a time slice.
-function frameBudgetOf(budget: PeerBudget): TimeBudget {
-  const frameBudget = frameBudgets.get(budget) ?? {
-    measure: (work) => budget.handleFrames(work),
-    delayMs: () => Math.min(MAX_PAUSE_MS, budget.delayMs()),
-  };
-  frameBudgets.set(budget, frameBudget);
-  return frameBudget;
-}
-
-/**
- * A framed TLS socket with liveness checks. Owners must not pause the socket, or pings would go unread. The
- * socket pauses itself, briefly, while the peer's frames have used up the peer's budget of time.
- */
+/** A framed TLS socket with liveness checks. Owners must not pause the socket, or pings would go unread. */
 export class RelaySocket extends FramedSocket {
   private isAuthenticated = false;
   private tree: JoinTarget | undefined;
@@ -62,15 +41,10 @@ export class RelaySocket extends FramedSocket {
    */
   isMachineReachable = false;
 
-  constructor(socket: TLSSocket, budget: PeerBudget, isConnected = true) {
+  constructor(socket: TLSSocket, isConnected = true) {
     super(socket.setNoDelay(true));
-    this.chargeTo(frameBudgetOf(budget));
-    socket.prependListener('data', () => {
-      this.hasReceived = true;
-      budget.charge(FRAME_COST_MS); // a chunk may complete no frame
-    });
+    socket.prependListener('data', () => (this.hasReceived = true));
     this.on('frame', (frame) => {
-      budget.charge(FRAME_COST_MS);
       if (frame.type === FRAME.ping) this.reply(FRAME.pong);
     });
     this.on('close', () => clearTimeout(this.timer));
@@ -99,8 +73,7 @@ export class RelaySocket extends FramedSocket {
         return error;
       },
     });
-    const relay: RelaySocket = new RelaySocket(socket, budgetOf(peer), false);
-    if (isRestricted(peer)) shareReadSlice(socket, budgetKey(peer));
+    const relay: RelaySocket = new RelaySocket(socket, false);
     const connectTimer = setTimeout(() => relay.close(), CONNECT_TIMEOUT_MS);
     socket.once('connect', () => {
       clearTimeout(connectTimer);

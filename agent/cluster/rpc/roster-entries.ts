@@ -27,7 +27,7 @@ export function signRemoval(
   return { ...removal, signature: signStatement(removalStatement(removal, authority), keyPem) };
 }
 
-/** Returns whether the CA signed this removal. Safe to call with untrusted input. */
+/** Returns whether the CA signed this removal. Safe to call with any input. */
 export function verifyRemoval(removal: SignedRemoval, authority: X509Certificate): boolean {
   return isSigned(removalStatement(removal, authority), removal, authority);
 }
@@ -41,7 +41,7 @@ export function signAddress(
   return { ...announcement, signature: signStatement(addressStatement(announcement, certificate), keyPem) };
 }
 
-/** Returns whether the holder of the certificate signed this address. Safe to call with untrusted input. */
+/** Returns whether the holder of the certificate signed this address. Safe to call with any input. */
 export function verifyAddress(announcement: SignedAddress, certPem: string): boolean {
   const certificate = new X509Certificate(certPem);
   return (
@@ -59,7 +59,7 @@ export function signAuthority(
   return { ...record, signature: signStatement(authorityStatement(record, authority), keyPem) };
 }
 
-/** Returns whether the CA signed this record. Safe to call with untrusted input. */
+/** Returns whether the CA signed this record. Safe to call with any input. */
 export function verifyAuthority(record: SignedAuthority, authority: X509Certificate): boolean {
   return isSigned(authorityStatement(record, authority), record, authority);
 }

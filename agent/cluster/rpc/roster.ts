@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { MAX_NODE } from '../../../proto/pid';
 import type { Roster__Output } from '../../../proto';
 import { parseMemberCertificate, signedPartOf, type Member } from './member-certificate';
-import { isTrustedKind, tenureOf, type NamedMember } from './member-names';
+import { tenureOf, type NamedMember } from './member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
 import {
   verifyAddress,
@@ -35,21 +35,12 @@ export const ROSTER_DIRECTORIES = ['members', 'removed', 'addresses', 'authority
 // Until a record says otherwise, the CA runs on the node that created the cluster.
 const INITIAL_AUTHORITY = { node: 1, tenure: 0, term: 0, backedUpMs: 0 } as const;
 
-// Each announcement costs a disk write and a reconnect, so an untrusted member may not announce at will.
-const MIN_RESTRICTED_ANNOUNCEMENT_INTERVAL_MS = 2000;
-
 // A verification takes most of a millisecond, and a hostile peer can send hundreds of invalid entries in each
 // roster. An honest peer's outdated entries count too, but that peer catches up in the same exchange.
 const MAX_WASTED_VERIFICATIONS = 16;
 
 /** What became of a received entry. `wasted`: the entry was verified, and is invalid or outdated. */
 type Outcome = 'stored' | 'skipped' | 'wasted';
-
-/**
- * When a merge writes the entries of untrusted nodes and rootless agents. Those members can produce new entries at
- * will, so a peer's roster must not make the agent wait for the disk. All other entries are written at once.
- */
-type Writing = 'now' | 'later';
 
 // A map of signed entries by node ID, written through to disk.
 class EntryTable<Entry extends { readonly node: number; readonly signature: Buffer }> {
@@ -72,17 +63,15 @@ class EntryTable<Entry extends { readonly node: number; readonly signature: Buff
     return this.entries.get(node);
   }
 
-  set(entry: Entry, writing: Writing = 'now'): void {
+  set(entry: Entry): void {
     const record = { ...entry, signature: entry.signature.toString('base64') };
-    if (writing === 'now') this.store.write(entry.node, record);
-    else this.store.writeLater(entry.node, record);
+    this.store.write(entry.node, record);
     this.entries.set(entry.node, entry);
   }
 
-  delete(node: number, writing: Writing = 'now'): void {
+  delete(node: number): void {
     if (!this.entries.delete(node)) return;
-    if (writing === 'now') this.store.remove(node);
-    else this.store.writeLater(node, undefined);
+    this.store.remove(node);
   }
 }
 
@@ -97,7 +86,6 @@ export class Roster extends EventEmitter<RosterEvents> {
   private readonly addresses: EntryTable<SignedAddress>;
   private readonly authorities: EntryTable<SignedAuthority>;
   private readonly ca: X509Certificate;
-  private readonly nextAnnouncementMs = new Map<number, number>();
 
   /**
    * @param libDirectory the agent's directory for persistent state
@@ -195,10 +183,10 @@ export class Roster extends EventEmitter<RosterEvents> {
    * Verifies and stores entries, for example those of a peer's roster. Returns whether the roster changed.
    * Ignores the remaining entries after a few invalid or outdated ones.
    */
-  merge(entries: RosterEntries, writing: Writing = 'now'): boolean {
+  merge(entries: RosterEntries): boolean {
     const before = [...this.members.values()].filter((member) => !this.isRevoked(member));
     let [isChanged, wastedCount] = [false, 0];
-    for (const outcome of this.applyEach(entries, writing)) {
+    for (const outcome of this.applyEach(entries)) {
       isChanged ||= outcome === 'stored';
       if (outcome === 'wasted' && ++wastedCount === MAX_WASTED_VERIFICATIONS) break;
     }
@@ -246,28 +234,26 @@ export class Roster extends EventEmitter<RosterEvents> {
     return this.authorities.all.sort(compareAuthorities).at(-1);
   }
 
-  private *applyEach(entries: RosterEntries, writing: Writing): Generator<Outcome> {
+  private *applyEach(entries: RosterEntries): Generator<Outcome> {
     const { certificates = [], removals = [], addresses = [], authority } = entries;
     if (authority) yield this.applyAuthority(authority);
     for (const removal of removals.slice(0, MAX_NODE)) yield this.applyRemoval(removal);
     const stored = new Set(this.members.values().map(({ certPem }) => signedPartOf(certPem)));
     for (const certPem of certificates.slice(0, MAX_NODE))
-      yield stored.has(signedPartOf(certPem)) ? 'skipped' : this.applyCertificate(certPem, writing);
+      yield stored.has(signedPartOf(certPem)) ? 'skipped' : this.applyCertificate(certPem);
     // After the certificates, which verify the announcements.
-    for (const announcement of addresses.slice(0, MAX_NODE)) yield this.applyAddress(announcement, writing);
+    for (const announcement of addresses.slice(0, MAX_NODE)) yield this.applyAddress(announcement);
   }
 
-  private applyCertificate(certPem: string, writing: Writing): Outcome {
+  private applyCertificate(certPem: string): Outcome {
     const member = parseMemberCertificate(certPem, this.ca);
     if (member === undefined) return 'wasted';
     const known = this.members.get(member.id);
     if (known && (tenureOf(member) - tenureOf(known) || member.validFromMs - known.validFromMs) <= 0)
       return 'wasted';
-    const when = isTrustedKind(member) ? 'now' : writing;
-    if (when === 'now') this.memberStore.write(member.id, { certPem });
-    else this.memberStore.writeLater(member.id, { certPem });
+    this.memberStore.write(member.id, { certPem });
     this.members.set(member.id, member);
-    this.addresses.delete(member.id, when); // signed with the previous certificate's key
+    this.addresses.delete(member.id); // signed with the previous certificate's key
     return 'stored';
   }
 
@@ -278,18 +264,11 @@ export class Roster extends EventEmitter<RosterEvents> {
     return 'stored';
   }
 
-  private applyAddress(announcement: SignedAddress, writing: Writing): Outcome {
+  private applyAddress(announcement: SignedAddress): Outcome {
     const isNewer = isNewerAddress(announcement, this.addresses.get(announcement.node));
-    const isTooSoon = performance.now() < (this.nextAnnouncementMs.get(announcement.node) ?? 0);
-    if (!isNewer || isTooSoon) return 'skipped';
+    if (!isNewer) return 'skipped';
     if (!this.isAnnouncedByNode(announcement)) return 'wasted';
-    const isTrusted = isTrustedKind(this.members.get(announcement.node) ?? {});
-    if (!isTrusted)
-      this.nextAnnouncementMs.set(
-        announcement.node,
-        performance.now() + MIN_RESTRICTED_ANNOUNCEMENT_INTERVAL_MS,
-      );
-    this.addresses.set(announcement, isTrusted ? 'now' : writing);
+    this.addresses.set(announcement);
     return 'stored';
   }
 

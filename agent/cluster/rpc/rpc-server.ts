@@ -13,15 +13,10 @@ import {
   type ServerInterceptor,
 } from '@grpc/grpc-js';
 import { awakeMs } from '../../platform/daemon/awake-clock';
-import { chargeConnection } from './connection-quota';
-import { createGatedServer } from './gate';
+import { createGatedServer, type Sender } from './gate';
 import type { ServiceBinding } from './handlers';
 import type { Logger } from '../../platform/daemon/log';
-import { memberOf, type NamedMember } from './member-names';
-import { limitOpenCalls } from './open-calls';
-import { budgetKey, budgetOf, isRestricted, MAX_OVERDRAFT_MS, type Sender } from './peer-budget';
 import { every } from '../../platform/daemon/ticker';
-import { FrameFilter } from './frame-filter';
 
 const POLL_INTERVAL_MS = 1000;
 /**
@@ -32,25 +27,6 @@ const SILENCE_TIMEOUT_MS = 5500;
 // Gossip has dedicated connections and a faster liveness check of its own (agent/cluster/gossip/streams.ts).
 const SELF_MONITORED_METHOD = '/krg.Peer/Gossip';
 const MAX_MESSAGE_BYTES = 16 << 20;
-// For untrusted nodes and rootless agents, whose largest message is a chunk of task state or memory.
-const MAX_RESTRICTED_MESSAGE_BYTES = 2 << 20;
-// The gate can delay messages, but not connections and calls. These are charged at an estimated cost, and a
-// restricted peer loses its connections while its budget needs longer than `MAX_OVERDRAFT_MS` to recover.
-const CONNECTION_COST_MS = 5;
-const CALL_COST_MS = 0.5;
-const MAX_RESTRICTED_STREAMS = 512; // per connection; bounds the calls that start in one turn of the event loop
-
-// Returns the key for the limit on open calls. Each untrusted node has a separate key, its negated ID,
-// because an attacker there can send any number of calls. A rootless agent counts against its owner's UID.
-// Trusted nodes are not limited.
-function callQuotaKey(call: Pick<ServerInterceptingCall, 'getAuthContext'>): number | undefined {
-  const {
-    id = 0,
-    owner,
-    isUntrusted,
-  }: Partial<NamedMember> = memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN) ?? {};
-  return isUntrusted === true ? -id : owner?.uid;
-}
 
 interface Connection {
   readonly socket: TLSSocket;
@@ -64,13 +40,6 @@ interface Connection {
   isSuspect: boolean;
 }
 
-function chargeOrDisconnect({ socket, sender }: Connection, costMs: number): void {
-  if (!isRestricted(sender)) return;
-  const budget = budgetOf(sender);
-  if (budget.delayMs() > MAX_OVERDRAFT_MS) socket.destroy();
-  else budget.chargeArrival(costMs);
-}
-
 // grpc-js has the certificate converted and hashed again for each `getAuthContext`, several times per call.
 // TLS 1.3 has no renegotiation, so the certificate of a connection never changes.
 function cachePeerCertificate(socket: TLSSocket): void {
@@ -80,55 +49,39 @@ function cachePeerCertificate(socket: TLSSocket): void {
 
 export class RpcServer {
   private readonly connections = new Map<string, Connection>();
-  private readonly servers: readonly Server[];
-  private readonly injectors: readonly ReturnType<Server['createConnectionInjector']>[];
+  private readonly server: Server;
+  private readonly injector: ReturnType<Server['createConnectionInjector']>;
   private readonly stopPolling: () => void;
 
   constructor(bindings: readonly ServiceBinding[], guards: readonly ServerInterceptor[], log: Logger) {
-    const trackOpenCall: ServerInterceptor = ({ path }, call) => {
-      const connection = this.connections.get(call.getPeer());
-      if (connection !== undefined) chargeOrDisconnect(connection, CALL_COST_MS);
-      return path === SELF_MONITORED_METHOD ? new ServerInterceptingCall(call) : this.trackOpenCall(call);
-    };
-    const interceptors = [trackOpenCall, limitOpenCalls(callQuotaKey), ...guards];
+    const trackOpenCall: ServerInterceptor = ({ path }, call) =>
+      path === SELF_MONITORED_METHOD ? new ServerInterceptingCall(call) : this.trackOpenCall(call);
     // Only a call whose connection has closed already has no entry.
-    const senderOf = (call: Pick<ServerInterceptingCall, 'getPeer'>): Sender =>
-      this.connections.get(call.getPeer())?.sender ?? { unknownAt: '' };
-    this.servers = [MAX_MESSAGE_BYTES, MAX_RESTRICTED_MESSAGE_BYTES].map((maxBytes) =>
-      createGatedServer(bindings, senderOf, {
-        interceptors,
+    this.server = createGatedServer(
+      bindings,
+      (call) => this.connections.get(call.getPeer())?.sender ?? 'other',
+      {
+        interceptors: [trackOpenCall, ...guards],
         'grpc.enable_channelz': 0,
-        'grpc.max_receive_message_length': maxBytes,
+        'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
         'grpc.max_send_message_length': MAX_MESSAGE_BYTES,
-        ...(maxBytes === MAX_RESTRICTED_MESSAGE_BYTES && {
-          'grpc.max_concurrent_streams': MAX_RESTRICTED_STREAMS,
-        }),
-      }),
+      },
     );
-    this.injectors = this.servers.map((server) =>
-      server.createConnectionInjector(ServerCredentials.createInsecure()),
-    );
+    this.injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
     this.stopPolling = every(POLL_INTERVAL_MS, log, () => this.closeSilentConnections(awakeMs()));
   }
 
-  /**
-   * Serves gRPC on an authenticated connection. An untrusted node or a rootless agent gets a smaller message
-   * size limit.
-   */
+  /** Serves gRPC on an authenticated connection. */
   accept(socket: TLSSocket, sender: Sender): void {
     const name = `${socket.remoteAddress}:${socket.remotePort}`; // the format of `call.getPeer()`
     const connection = { socket, sender, openCalls: 0, bytesRead: 0, lastReceivedMs: 0, isSuspect: false };
     // A peer can connect from one port to two addresses of this node. The calls could not be told apart.
     if (this.connections.get(name)?.socket.destroyed === false) socket.destroy();
-    else chargeOrDisconnect(connection, CONNECTION_COST_MS);
-    if (isRestricted(sender)) chargeConnection(socket, sender);
     if (socket.destroyed) return;
     cachePeerCertificate(socket);
     this.connections.set(name, connection);
     socket.once('close', () => this.connections.get(name) === connection && this.connections.delete(name));
-    if (isRestricted(sender))
-      this.injectors[1]?.injectConnection(new FrameFilter(socket, 'client', budgetKey(sender)));
-    else this.injectors[0]?.injectConnection(socket);
+    this.injector.injectConnection(socket);
   }
 
   private trackOpenCall(
@@ -168,6 +121,6 @@ export class RpcServer {
 
   close(): void {
     this.stopPolling();
-    for (const server of this.servers) server.forceShutdown();
+    this.server.forceShutdown();
   }
 }

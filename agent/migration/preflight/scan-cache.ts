@@ -1,7 +1,7 @@
 // A cache for the scans of all processes on this node, such as the scan of their descriptors. A fork copies
 // thousands of descriptors and mappings at almost no cost, so the cache limits the memory for each user.
 import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
-import { isMemoryScarce } from '../../cluster/rpc/heap-guard';
+import { isMemoryScarce } from '../../platform/daemon/heap-usage';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { chargedUidOf, type UserSet } from '../../platform/linux/subordinate-ids';
 

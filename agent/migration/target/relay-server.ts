@@ -6,7 +6,6 @@ import { homeNode } from '../../../proto/pid';
 import { decideJoin } from '../protocol/target-copy';
 import type { AgentContext } from '../../context';
 import { encodeRefused, FRAME, readJoin, type JoinTarget } from '../../platform/wire/frames';
-import { budgetOf } from '../../cluster/rpc/peer-budget';
 import { RelaySocket } from '../../cluster/rpc/relay-socket';
 import type { IncomingMigrations } from './incoming-migrations';
 
@@ -35,7 +34,7 @@ export function attachRelay(
   incomingMigrations: IncomingMigrations,
   { socket, node }: RelayPeer,
 ): void {
-  const relay = new RelaySocket(socket, budgetOf({ id: node }));
+  const relay = new RelaySocket(socket);
   const timer = setTimeout(() => relay.close(), JOIN_TIMEOUT_MS);
   relay.once('close', () => clearTimeout(timer));
   relay.once('frame', (frame) => {

@@ -123,12 +123,8 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
       },
     };
     this.procMemory.addForCall(unsent, stream);
-    // The task keeps `start`, and the gate charges only the first message of a call for as long as the call lasts.
-    let chunkCount = 0;
     stream
-      .on('data', (chunk: TaskChunk__Output) =>
-        endpoint.receiveChunk(chunkCount++ === 0 ? chunk : { ...chunk, start: null }),
-      )
+      .on('data', (chunk: TaskChunk__Output) => endpoint.receiveChunk(chunk))
       .on('drain', () => endpoint.onDrain());
     for (const event of ['end', 'cancelled', 'error', 'close'] as const)
       stream.on(event, () => endpoint.close());

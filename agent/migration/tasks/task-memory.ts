@@ -2,10 +2,8 @@
 // state. The quota covers all of a user's connections, and counts the states, program bundles and output that
 // are in transit or stored for the user's tasks. A user's quota shrinks while other users hold much memory.
 import { totalmem } from 'node:os';
-import { http2StreamOf } from '../../cluster/rpc/grpc-framing';
 
 const MAX_BYTES_PER_USER = Math.min(1 << 30, totalmem() / 4);
-/** Below the level at which the heap guard (cluster/rpc/heap-guard.ts) refuses small messages. */
 const MAX_TOTAL_BYTES = 1.25 * MAX_BYTES_PER_USER;
 /** A user may always hold this much, so that other users cannot end tasks with a small state. */
 const GUARANTEED_BYTES = MAX_BYTES_PER_USER / 32;
@@ -37,15 +35,10 @@ export class TaskMemoryQuota {
     this.holders.delete(holder);
   }
 
-  /**
-   * Counts `holder` for as long as a server's call can keep memory. The caller decides how long that is, so no event
-   * of the call proves that the memory is free; only the close of the call's HTTP/2 stream does.
-   */
-  addForCall(holder: MemoryHolder, call: object): void {
-    const stream = http2StreamOf((call as { call: object }).call);
-    if (stream.destroyed) return;
+  /** Counts `holder` until the end of a server's call, for which grpc-js always emits `cancelled`. */
+  addForCall(holder: MemoryHolder, call: { once(event: 'cancelled', listener: () => void): unknown }): void {
     this.add(holder);
-    stream.once('close', () => this.remove(holder));
+    call.once('cancelled', () => this.remove(holder));
   }
 
   /** Returns the user's remaining quota in bytes, which is negative if the quota is exceeded. */

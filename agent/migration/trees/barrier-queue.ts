@@ -1,6 +1,5 @@
 // Holds back the frames of one direction of a relay until the receiver's file cache is current, so that a
 // program that learns of an event also sees the file changes that preceded the event.
-import { mayQueueGrow } from '../../cluster/rpc/heap-guard';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { FRAME, type ReceivedFrame } from '../../platform/wire/frames';
 import type { Barrier } from '../sandbox/file-barrier';
@@ -26,7 +25,6 @@ export class BarrierQueue {
   private held: HeldFrame[] = [];
   private heldBytes = 0;
   /** Lowered while memory is scarce. Changes only in `add`, so that the caller notices each change. */
-  private maxBytes = MAX_HELD_BYTES;
   private lastAllocation: ArrayBufferLike | undefined;
   private startedCount = 0;
   private isWaiting = false;
@@ -36,7 +34,7 @@ export class BarrierQueue {
 
   /** True if the caller must stop adding frames until some have been delivered. */
   get isFull(): boolean {
-    return this.heldBytes > this.maxBytes;
+    return this.heldBytes > MAX_HELD_BYTES;
   }
 
   /** Calls `deliver` when the frame is due, unless the queue has been cleared by then. */
@@ -44,7 +42,6 @@ export class BarrierQueue {
     const needsBarrier = this.barrier !== undefined && !BOOKKEEPING.has(type);
     if (!needsBarrier && this.heldBytes === 0) return deliver();
     const bytes = pieces.reduce((sum, piece) => sum + this.memoryOf(piece), 0);
-    this.maxBytes = mayQueueGrow(this.heldBytes) ? MAX_HELD_BYTES : Math.min(this.maxBytes, this.heldBytes);
     this.heldBytes += bytes;
     this.held.push({ bytes, deliver, barrierCount: needsBarrier ? this.startedCount + 1 : 0 });
     if (this.isWaiting) return;

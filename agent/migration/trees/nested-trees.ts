@@ -2,7 +2,7 @@
 // forks here has this node as its home node. Such a child can migrate separately, as the root of a nested
 // tree. The child's deputy (its stand-in on the home node) then stays in the PID namespace of the guests.
 import { isGuestRangePid } from '../../../proto/pid';
-import { isForkedByGuest } from '../../cluster/rpc/process-claims';
+import { isForkedByGuest } from '../../../proto/pid';
 import type { AgentContext } from '../../context';
 import type { Guest } from './guest';
 import type { EnclosingGuest } from './guests';

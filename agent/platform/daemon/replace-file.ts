@@ -3,7 +3,6 @@
 import { dirname } from 'node:path';
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { open, rename, rm, writeFile } from 'node:fs/promises';
-import { countAsWork } from './work-clock';
 
 interface ReplaceOptions {
   /**
@@ -31,7 +30,7 @@ export function replaceFile(
       // Unlike writeSync, this call continues after a short write, so a full disk causes an error instead of
       // a truncated file.
       writeFileSync(descriptor, text);
-      if (sync) countAsWork(() => fsyncSync(descriptor));
+      if (sync) fsyncSync(descriptor);
     } finally {
       closeSync(descriptor);
     }
@@ -77,7 +76,7 @@ export function tryReadFile(file: string): string | undefined {
 export function syncDirectory(directory: string): void {
   const descriptor = openSync(directory, 'r');
   try {
-    countAsWork(() => fsyncSync(descriptor));
+    fsyncSync(descriptor);
   } finally {
     closeSync(descriptor);
   }

@@ -28,7 +28,7 @@ import { readMemory, readMemoryPressure } from '../../platform/linux/proc/machin
 import { LoadHistory, type ActiveProcess } from './load-history';
 import { ReservationRpc } from './reservation-rpc';
 import type { SchedulerSettings } from './scheduler-settings';
-import { filterLoadReports } from '../../cluster/rpc/untrusted-filter';
+import { filterLoadReports } from '../../cluster/rpc/rootless-filter';
 import type { Workload } from './workload';
 
 type Dependencies = Pick<

@@ -162,7 +162,7 @@ export class ClusterLoad {
 
   /** Returns one status per member. A member that has not reported yet has no load fields. */
   statuses(nowMs: number): NodeStatus[] {
-    return this.agent.peers.members.map(({ id, name, address, owner, isUntrusted }) => {
+    return this.agent.peers.members.map(({ id, name, address, owner, isWorker }) => {
       const record = this.reports.get(id);
       const state = this.stateOf(id, record !== undefined);
       const { labels, gpus, gpusInUse } = this.resourcesOf(id);
@@ -173,7 +173,7 @@ export class ClusterLoad {
         state,
         certificateExpiresMs: this.certificateExpiresMs(id),
         uid: owner?.uid ?? 0,
-        untrusted: isUntrusted === true,
+        worker: isWorker === true,
         mac: this.macOf(id) || this.macStore.get(id),
         labels: [...labels],
         gpus,

@@ -8,8 +8,6 @@ import { FRAME } from '../../platform/wire/frames';
 import type { LocalCaller } from '../../platform/native/peer-credentials';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
-import { hasMemoryFor } from '../../cluster/rpc/heap-guard';
-import { estimateHeapBytes } from '../../cluster/rpc/heap-shares';
 import type { Reserve } from './launch-quota';
 import type { RunClient } from './run-client';
 
@@ -30,14 +28,12 @@ export async function receiveProgram(
 ): Promise<Result<ProgramSpec>> {
   const frame = await client.readFrame(RECEIVE_TIMEOUT_MS, true);
   const bytes = frame?.type === FRAME.runProgram ? decodeControl('ProgramSize', frame.payload).bytes : 0;
-  if (!hasMemoryFor(bytes, false) || !reserve(bytes + LAUNCH_OVERHEAD_BYTES))
-    return refuse('launch-quota-exceeded', { uid: caller.uid });
+  if (!reserve(bytes + LAUNCH_OVERHEAD_BYTES)) return refuse('launch-quota-exceeded', { uid: caller.uid });
   const text = await client.readBytes(bytes, RECEIVE_TIMEOUT_MS);
   await awaitUserTurn(caller.limitsUid); // a user can complete many descriptions at once
   const kernel = readProcessSnapshot(outerPid);
   const claims = text === undefined ? undefined : decodeClaims(text);
   if (claims === undefined || kernel === undefined) return refuse('launch-description-invalid');
-  if (!reserve(estimateHeapBytes(claims))) return refuse('launch-quota-exceeded', { uid: caller.uid });
   const verified = withKernelCredentials(claims, kernel, caller);
   return verified.ok ? ok(summarizeProgram(verified.value)) : verified;
 }

@@ -95,10 +95,7 @@ export function addNodesVerb<Options extends NodesOptions>(
     .option('-c, --count <number>', 'number of nodes to remove')
     .option('-t, --total <number>', 'number of nodes to keep')
     .option('-a, --all', 'all other nodes')
-    .option(
-      '-f, --force',
-      'remove a node that is down or cannot be drained, and drain no untrusted node; guests may be lost',
-    );
+    .option('-f, --force', 'remove a node that is down or cannot be drained; guests may be lost');
   addVerb('expel', 'drain a node: migrate its processes to other nodes')
     .argument('[node]', 'the node to drain (default: this node)')
     .option('-a, --all', 'include processes that are excluded from automatic migration')

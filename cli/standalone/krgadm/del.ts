@@ -10,7 +10,7 @@ import { isRootlessNode } from '../../format/node-table';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
 export interface DelOptions extends NodeSelection {
-  /** Remove a node even if the node cannot be drained. An untrusted node is then not drained at all. */
+  /** Remove a node even if the node cannot be drained. */
   readonly force?: boolean;
 }
 
@@ -36,9 +36,8 @@ export async function removeNodes(options: DelOptions, terminal: Terminal): Prom
     );
     if (!chosen.ok) return reportRefusal(chosen.error, terminal);
     const force = options.force === true;
-    for (const { id, name, state, admission, untrusted } of chosen.value) {
-      // A compromised node controls its own drain, and could delay the revocation of its certificate.
-      const needsDrain = state === 'online' && !isRootlessNode({ admission }) && !(force && untrusted);
+    for (const { id, name, state, admission } of chosen.value) {
+      const needsDrain = state === 'online' && !isRootlessNode({ admission });
       const removal = await removeNode(agent, { id, name, needsDrain, force }, terminal);
       if (!removal.ok) {
         return reportRefusal(removal.error, terminal);

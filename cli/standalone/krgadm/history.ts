@@ -82,7 +82,7 @@ async function printHistory(
     return 2;
   }
   const count = Number(options.lines ?? Infinity);
-  const homes = nodes.filter(({ untrusted }) => !untrusted);
+  const homes = nodes.filter(({ worker }) => !worker);
   const homeCount = homes.length;
   const pages: FinishedJob[][] = [];
   const fetchRemaining = async (): Promise<void> => {

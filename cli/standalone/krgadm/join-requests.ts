@@ -21,6 +21,10 @@ export interface ApprovalOptions {
   readonly remember?: boolean;
 }
 
+/** Shown wherever root admits workers. */
+export const WORKER_WARNING =
+  'Warning: whoever controls a worker can act as every user whose process runs there. krg does not defend against a hostile member, so admit only machines that you trust.';
+
 const REMEMBERED = 'After a reboot with the same boot chain, TPM attestation approves it automatically.';
 const NOT_REMEMBERED =
   'It cannot be remembered, which requires TPM 2.0 and UEFI boot. Approve it again after each reboot.';
@@ -54,6 +58,7 @@ export async function listJoinRequests({ json }: JsonOption, terminal: Terminal)
     return 0;
   }
   terminal.print(`${layoutTable(COLUMNS, machines.map(rowOf)).join('\n')}\n`);
+  if (machines.length > 0) terminal.warn(`${WORKER_WARNING}\n`);
   if (!allowed) terminal.warn('Join requests are disabled. Enable them with `krgadm netboot allow`.\n');
   if (autoApprovalsLeft > 0)
     terminal.warn(`Automatic approvals left: ${autoApprovalsLeft}, until ${formatClock(untilMs)}.\n`);
@@ -86,7 +91,7 @@ export async function answerJoinRequest(
     agent.pendingJoins({ action, approvalCode: approvalCode ?? '', remember }),
   );
   if (!reply.ok) return reportRefusal(reply.error, terminal);
-  if (action === 'approve') terminal.print(`${formatApproval(reply.value, remember)}\n`);
+  if (action === 'approve') terminal.print(`${formatApproval(reply.value, remember)}\n${WORKER_WARNING}\n`);
   return 0;
 }
 
@@ -98,7 +103,7 @@ async function approveAll(
   if (!(Number.isInteger(machineCount) && machineCount > 0) || forMs === undefined || forMs < 1000)
     return reportRefusal(refusal('approval-window-required'), terminal);
   terminal.print(
-    `Approving up to ${machineCount} machines automatically for the next ${formatAge(forMs)}.\nWarning: any machine on this network can join without a code check, and can then inspect the processes that migrate to it.\nStop with \`krgadm netboot deny --all\`. \`krgadm log\` lists the machines that joined.${remember ? `\n${ALL_REMEMBERED}` : ''}\n`,
+    `Approving up to ${machineCount} machines automatically for the next ${formatAge(forMs)}.\nAny machine on this network can join as a worker, without a code check.\n${WORKER_WARNING}\nStop with \`krgadm netboot deny --all\`. \`krgadm log\` lists the machines that joined.${remember ? `\n${ALL_REMEMBERED}` : ''}\n`,
   );
   const reply = await withAgent((agent) =>
     agent.pendingJoins({ action: 'approve', machineCount, seconds: Math.round(forMs / 1000), remember }),
@@ -108,7 +113,7 @@ async function approveAll(
 
 function formatApproval({ machines: [machine] }: PendingJoinsReply__Output, remember: boolean): string {
   if (machine === undefined) return '';
-  const summary = `${machine.name} (${machine.address}) joins as node ${machine.id}.`;
+  const summary = `${machine.name} (${machine.address}) joins as node ${machine.id}, a worker.`;
   if (!remember) return summary;
   return `${summary} ${machine.hasTpm ? REMEMBERED : NOT_REMEMBERED}`;
 }

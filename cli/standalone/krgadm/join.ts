@@ -247,10 +247,8 @@ async function tryCopySettings(agent: LocalAgent, name: string): Promise<Result<
   const [current, members] = await Promise.all([agent.scheduler({ node: '', settings: [] }), agent.nodes()]);
   if (!members.ok) return members;
   if (!current.ok) return current;
-  const trustedIds = members.value.nodes.flatMap((node) =>
-    node.untrusted || node.name === name ? [] : [node.id],
-  );
-  const peer = current.value.nodes.find(({ id }) => trustedIds.includes(id));
+  const fullIds = members.value.nodes.flatMap((node) => (node.worker || node.name === name ? [] : [node.id]));
+  const peer = current.value.nodes.find(({ id }) => fullIds.includes(id));
   if (peer === undefined) return ok(false);
   const settings = peer.knobs.filter((knob) => isAutomaticName(knob.name));
   const done = await agent.scheduler({ node: name, settings });

@@ -401,13 +401,13 @@ async function listBeforeReboot(
 }
 
 // Returns the nodes without which a listing may lack processes of the node `home`. The home node itself lists
-// its tasks, and its processes on nodes that are down. An untrusted node counts only while the home node has
-// remote processes, so that an untrusted node cannot block every reboot in the cluster.
+// its tasks, and its processes on nodes that are down. A worker counts only while the home node has
+// remote processes, so that a PC that has just been switched off does not block every reboot in the cluster.
 function nodesThatMustAnswer(home: number, nodes: readonly NodeStatus[]): NodeStatus[] {
   const hasRemoteProcesses = nodes.some(({ id, remoteCount }) => id === home && remoteCount > 0);
   return nodes.filter((node) => {
     const isUp = node.state === 'online' || node.state === 'suspect';
-    return node.id === home || (isUp && !isRootlessNode(node) && (!node.untrusted || hasRemoteProcesses));
+    return node.id === home || (isUp && !isRootlessNode(node) && (!node.worker || hasRemoteProcesses));
   });
 }
 

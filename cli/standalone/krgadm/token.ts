@@ -6,6 +6,7 @@ import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 import { layoutTable, type TableColumn } from '../../format/table';
 import { printJson, reportRefusal, type JsonOption, type Terminal } from '../../in-agent/command';
 import { groupOf, parseUsers } from '../arguments/user-names';
+import { WORKER_WARNING } from './join-requests';
 import { findTokenId, joinCommand, withToken } from './join-token';
 
 export interface TokenOptions extends JsonOption {
@@ -14,7 +15,7 @@ export interface TokenOptions extends JsonOption {
   readonly uses?: string;
   /** Create the token for this user's rootless agents, which then join the cluster of root agents. */
   readonly user?: string;
-  readonly untrusted?: boolean;
+  readonly worker?: boolean;
 }
 
 const DEFAULT_HOURS = 24; // long enough to run the join command on every machine
@@ -23,9 +24,6 @@ const COLUMNS: readonly TableColumn[] = ['ID', 'EXPIRES', 'USED', 'FOR'].map((he
   align: 'left',
 }));
 
-const UNTRUSTED_MODE_NOTE =
-  'A node sends processes to untrusted nodes only if `untrusted.mode` is set in its krg.toml; see docs/admin/security.md.';
-
 /** Creates a token and prints the matching `krgadm join` command. */
 export async function createToken(options: TokenOptions, terminal: Terminal): Promise<number> {
   const hours = options.hours === undefined ? DEFAULT_HOURS : Number(options.hours);
@@ -33,19 +31,19 @@ export async function createToken(options: TokenOptions, terminal: Terminal): Pr
     return reportRefusal(refusal('invalid-token-hours', { hours: String(options.hours) }), terminal);
   const maxUses = parseUses(options);
   if (!maxUses.ok) return reportRefusal(maxUses.error, terminal);
-  const untrusted = options.untrusted === true;
-  if (untrusted && options.user !== undefined) return reportRefusal(refusal('untrusted-and-user'), terminal);
+  const worker = options.worker === true;
+  if (worker && options.user !== undefined) return reportRefusal(refusal('worker-and-user'), terminal);
   const owner = ownerOf(options.user);
   if (!owner.ok) return reportRefusal(owner.error, terminal);
   const reply = await withAgent((agent) =>
-    agent.createToken({ hours, maxUses: maxUses.value, untrusted, ...owner.value }),
+    agent.createToken({ hours, maxUses: maxUses.value, worker, ...owner.value }),
   );
   if (!reply.ok) return reportRefusal(reply.error, terminal);
   const { address, token } = reply.value;
   const command = joinCommand(address, isRootlessAgent() || options.user !== undefined);
   if (options.json === true) printJson({ address, token, command }, terminal);
   else terminal.print(`${withToken(command, token)}\n`);
-  if (untrusted) terminal.warn(`${UNTRUSTED_MODE_NOTE}\n`);
+  if (worker) terminal.warn(`${WORKER_WARNING}\n`);
   return 0;
 }
 
@@ -70,11 +68,11 @@ function ownerOf(user: string | undefined): Result<{ uid: number; gid: number }>
 export async function listTokens({ json }: JsonOption, terminal: Terminal): Promise<number> {
   const reply = await withAgent((agent) => agent.listTokens());
   if (!reply.ok) return reportRefusal(reply.error, terminal);
-  const rows = reply.value.tokens.map(({ id, expiresMs, maxUses, useCount, uid, untrusted }) => [
+  const rows = reply.value.tokens.map(({ id, expiresMs, maxUses, useCount, uid, worker }) => [
     id,
     formatTimestamp(expiresMs).slice(0, 19),
     `${useCount} of ${maxUses}`,
-    uid === 0 ? (untrusted ? 'untrusted' : 'nodes') : `tasks of user ${uid}`,
+    uid === 0 ? (worker ? 'workers' : 'nodes') : `tasks of user ${uid}`,
   ]);
   if (json === true) printJson(reply.value.tokens, terminal);
   else terminal.print(`${layoutTable(COLUMNS, rows).join('\n')}\n`);

@@ -154,8 +154,8 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
       "admit rootless agents of this user (krgd --user), which run only that user's tasks",
     )
     .option(
-      '--untrusted',
-      'admit untrusted nodes, such as classroom PCs, which run guests but cannot control other nodes',
+      '--worker',
+      "admit workers, which run users' processes but are no home nodes; whoever controls a worker can act as those users",
     )
     .option('--json', 'print JSON')
     .action((options: TokenOptions) => selectVerb(() => createToken(options, terminal)));
@@ -208,7 +208,10 @@ function addJoinRequestVerbs(group: Command, terminal: Terminal, selectVerb: Sel
     .description('list the pending join requests')
     .option('--json', 'print JSON')
     .action((options: JsonOption) => selectVerb(() => listJoinRequests(options, terminal)));
-  addAnswer('approve', 'admit a machine')
+  addAnswer(
+    'approve',
+    'admit a machine as a worker; whoever controls the machine can act as every user whose process runs there',
+  )
     .argument('[code]', 'the approval code that the machine shows')
     .option('--all [count]', 'approve up to this many machines automatically')
     .option('--for <span>', 'with --all: how long to approve automatically, such as 10m')

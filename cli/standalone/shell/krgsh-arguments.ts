@@ -4,7 +4,7 @@
 import { ok, refuse, type Refused, type Result } from '../../../proto/errors';
 import {
   findByAddress,
-  isTrustedNode,
+  isFullNode,
   type NodeWithAddress,
   parseNode,
   parseNodeList,
@@ -173,8 +173,8 @@ function skipSshOption(arg: string, args: string[]): Refused | undefined {
 }
 
 // Handles -p, which is ambiguous. In ssh, -p takes a port number, which the node follows. In krgsh, -p takes
-// no value and prefixes the output with node names. If both readings are possible, only a trusted node selects
-// that of ssh, because an untrusted node could name itself after a command.
+// no value and prefixes the output with node names. If both readings are possible, only a full node selects
+// that of ssh, because a worker or a rootless agent could name itself after a command.
 function takePrefix(
   args: string[],
   parsed: ParsedOptions,
@@ -182,7 +182,7 @@ function takePrefix(
 ): Refused | undefined {
   const [first = '', second = ''] = args;
   if (!/^\d+$/.test(first)) parsed.isPrefixed = true;
-  else if (!isNodes(first, nodes) || isNodes(second, nodes.filter(isTrustedNode))) args.shift();
+  else if (!isNodes(first, nodes) || isNodes(second, nodes.filter(isFullNode))) args.shift();
   else if (isNodes(second, nodes)) return refuse('ambiguous-port-argument', { number: first, name: second });
   else parsed.isPrefixed = true;
   return undefined;

@@ -47,7 +47,7 @@ export async function krgsh(argv: readonly string[], terminal: Terminal): Promis
       id: node.id,
       name: node.name,
       address: node.address.replace(/:\d+$/, ''),
-      untrusted: node.untrusted,
+      worker: node.worker,
       admission: node.admission,
       runsCommands: node.state === 'online' && !isRootlessNode(node),
     }));

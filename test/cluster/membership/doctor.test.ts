@@ -10,7 +10,6 @@ import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 import type { CommandResult } from '../../helpers/running';
 import { scratchDirectory } from '../../helpers/scratch';
 import { createJoinCommand, parseJoinCommand } from '../../helpers/join-command';
-import { setUntrustedMode } from '../../helpers/untrusted-opt-in';
 
 jest.setTimeout(120_000);
 
@@ -131,21 +130,6 @@ test('doctor finds the accounts and subordinate ranges that have a reserved ID',
   } finally {
     await shell('n1', 'cp -p /root/saved/* /etc');
   }
-});
-
-// A lab node has no memory controller of its own. test/security/server-caches.test.ts provides one.
-test('doctor warns about a missing memory controller only while untrusted nodes are allowed', async () => {
-  const cgroupProblems = async (): Promise<string[]> =>
-    (await problems('n1')).filter((line) => line.startsWith('warning cgroups'));
-  await setUntrustedMode(lab, 'n1', 'one-way');
-  try {
-    expect(await cgroupProblems()).toEqual([
-      like(/untrusted node can fill.*memory controller is not available.*untrusted\.mode/),
-    ]);
-  } finally {
-    await setUntrustedMode(lab, 'n1', 'off');
-  }
-  expect(await cgroupProblems()).toEqual([]);
 });
 
 test('join names a wrong address, a wrong port and a firewall', async () => {

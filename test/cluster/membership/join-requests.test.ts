@@ -101,7 +101,7 @@ test('gives a machine its old node ID when it returns without state and on anoth
     (states) => nodeStates(states) === '1:online\n2:online',
   );
   expect((await netboot('list')).stderr).toMatch(/^Automatic approvals left: 1, until \d\d:\d\d:\d\d\.\n$/);
-  expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(/joined as untrusted node 2 /);
+  expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(/joined as worker node 2 /);
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(
     /n2 requested to join from 10\.77\.0\.2 \(02(:\w\w){5}\) and was approved by --all \(1 of 2\)$/m,
   );

@@ -10,7 +10,7 @@ import { sharedLab } from '../../helpers/shared-lab';
 import { redirectPage } from '../../../web/browser';
 import { skipReason, openBrowser } from '../../view/browser';
 
-// Process names are untrusted input, so the test program's name is HTML that the page must escape.
+// Any user can choose a process name, so the test program's name is HTML that the page must escape.
 const NAME = '<img src=x>';
 const PROGRAM = `echo -n '${NAME}' > /proc/$$/comm; while :; do :; done`;
 const AXE = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');

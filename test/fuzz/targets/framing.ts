@@ -1,10 +1,9 @@
-// Fuzzes the splitting of byte streams into gRPC messages and relay frames, and the routing of relay frames.
+// Fuzzes the splitting of byte streams into relay frames, and the routing of those frames.
 // The result must not depend on how the stream is divided into chunks. A frame that passes the check for a
 // shim or a deputy must be safe to route, and must name only the sender's own process.
 //
-// Covers: agent/cluster/rpc/grpc-framing.ts agent/platform/wire/frames.ts
+// Covers: agent/platform/wire/frames.ts
 import assert from 'node:assert/strict';
-import { MessageSplitter } from '../../../agent/cluster/rpc/grpc-framing';
 import { decodeControl } from '../../../agent/platform/wire/control';
 import {
   encodeFrame,
@@ -22,27 +21,12 @@ import { FuzzInput, unlessRejected, type FuzzTarget } from '../input';
 
 const [PID, CHANNEL] = [1, 1];
 const PID_FIELD = [0x08, PID]; // starts every message about a process
-const MAX_MESSAGE_BYTES = 1000;
 const TRUNCATED = /^RangeError.*(out of range|outside buffer)/; // the relay's socket then closes
 
 function chunksOf(stream: Buffer, size: number): Buffer[] {
   return Array.from({ length: Math.ceil(stream.length / size) }, (_, index) =>
     stream.subarray(index * size, (index + 1) * size),
   );
-}
-
-function splitMessages(chunks: readonly Buffer[]): Buffer[] | undefined {
-  const splitter = new MessageSplitter(MAX_MESSAGE_BYTES);
-  return unlessRejected(/^Error: Received/, () => chunks.flatMap((chunk) => splitter.write(chunk)));
-}
-
-function playMessages(input: FuzzInput, chunkBytes: number): void {
-  const stream = input.rest();
-  const messages = splitMessages(chunksOf(stream, chunkBytes));
-  assert.deepEqual(messages, splitMessages([stream]));
-  for (const message of messages ?? []) assert(message[0] === 0 && message.length <= 5 + MAX_MESSAGE_BYTES);
-  const joined = Buffer.concat(messages ?? []);
-  assert(joined.equals(stream.subarray(0, joined.length)));
 }
 
 function splitFrames(chunks: readonly Buffer[]): ReceivedFrame[] | undefined {
@@ -78,5 +62,6 @@ function playFrames(input: FuzzInput, chunkBytes: number): void {
 
 export const fuzz: FuzzTarget = (data) => {
   const input = new FuzzInput(data, ['\x01\0', '\x01\0\0\0', '\0\0', 'x'.repeat(300)]);
-  input.pick([playMessages, playFrames])(input, 1 + input.byte());
+  input.byte(); // unused, but part of the corpus
+  playFrames(input, 1 + input.byte());
 };

@@ -12,7 +12,7 @@ import { bytesOf, textOf } from '../../../proto/byte-text';
 import { CALL_LIMITS } from '../../../proto/call-limits';
 import { DISPLAY_TEXTS, FIELD_RULES } from '../../../proto/field-rules';
 import { scanMessage } from '../../../proto/wire-scan';
-import { assertPrintable, FuzzInput, TRUSTED, typeOf, UNTRUSTED, type FuzzTarget, type Mark } from '../input';
+import { assertPrintable, FuzzInput, typeOf, type FuzzTarget, type Mark } from '../input';
 
 const CALLS = Object.entries(CALL_LIMITS).flatMap(([service, methods]) =>
   Object.keys(methods).map((method) => ({ service, method })),
@@ -50,7 +50,7 @@ export const fuzz: FuzzTarget = (data, mark) => {
   const { service, method } = input.pick(CALLS);
   const mode = input.byte();
   const direction = mode & 1 ? 'request' : 'response';
-  const sender = mode & 2 ? UNTRUSTED : TRUSTED;
+  const sender = mode & 2 ? 'other' : 'node';
   const [path, type] = [`/krg.${service}/${method}`, typeOf(`${service}/${method}`, direction)];
   const bytes = mode & 4 ? input.rest() : input.message(type);
   const decoded = decodeMessage(path, direction, bytes, sender);
@@ -59,7 +59,7 @@ export const fuzz: FuzzTarget = (data, mark) => {
     return assertPrintable(decoded.problem);
   }
   const message = decoded.message as object;
-  const count = checkMessage(type, message, sender === UNTRUSTED, mark);
+  const count = checkMessage(type, message, sender === 'other', mark);
   if (count > 0) assert.match(scanMessage(type, bytes, count - 1) ?? '', /more than/);
   const relayed = packageDefinition[`krg.${service}`]?.[method]?.[`${direction}Serialize`](message);
   assert.deepEqual(Object.keys(decodeMessage(path, direction, relayed as Buffer, sender)), ['message']);

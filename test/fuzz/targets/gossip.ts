@@ -1,24 +1,24 @@
 // Fuzzes a gossip stream, from the gate to the failure detector and the store of load reports. The detector
-// must keep its timer valid and must answer with a bounded number of messages. An untrusted sender must not
+// must keep its timer valid and must answer with a bounded number of messages. A rootless agent must not
 // change the load that is recorded for another node.
 //
 // Covers: agent/cluster/gossip/load-rows.ts agent/cluster/gossip/swim-messages.ts
 // Covers: agent/cluster/gossip/future-epochs.ts agent/cluster/gossip/load-reports.ts
 // Covers: agent/cluster/swim/failure-detector.ts agent/cluster/swim/member-updates.ts
 // Covers: agent/cluster/swim/probe-replies.ts agent/cluster/swim/dissemination.ts agent/cluster/swim/probing.ts
-// Explores: agent/cluster/rpc/untrusted-filter.ts agent/cluster/swim/suspicion.ts agent/cluster/swim/rumors.ts
+// Explores: agent/cluster/rpc/rootless-filter.ts agent/cluster/swim/suspicion.ts agent/cluster/swim/rumors.ts
 import assert from 'node:assert/strict';
 import { dropFutureEpochs } from '../../../agent/cluster/gossip/future-epochs';
 import { LoadReportStore } from '../../../agent/cluster/gossip/load-reports';
 import { packRows, unpackRows } from '../../../agent/cluster/gossip/load-rows';
 import { decodeSwimMessage, encodeSwimMessage } from '../../../agent/cluster/gossip/swim-messages';
-import { filterLoadReports, filterMembershipMessage } from '../../../agent/cluster/rpc/untrusted-filter';
+import { filterLoadReports, filterMembershipMessage } from '../../../agent/cluster/rpc/rootless-filter';
 import { DEFAULT_MEMBERSHIP } from '../../../agent/cluster/swim/config';
 import { membershipStep } from '../../../agent/cluster/swim/failure-detector';
 import type { MembershipEvent } from '../../../agent/cluster/swim/messages';
 import { createMembership } from '../../../agent/cluster/swim/state';
 import type { GossipMessage__Output } from '../../../proto';
-import { FuzzInput, gatedMessage, TRUSTED, UNTRUSTED, type FuzzTarget } from '../input';
+import { FuzzInput, gatedMessage, FULL_NODE, ROOTLESS, type FuzzTarget } from '../input';
 
 const SELF = { id: 1, epoch: 10 };
 const MEMBERS = [1, 2, 3, 4, 5, 6];
@@ -34,7 +34,7 @@ class Receiver {
   private readonly epochs = new Map<number, number>();
   private readonly loads = new LoadReportStore((id) => MEMBERS.includes(id), String);
 
-  constructor(private readonly isTrusted: boolean) {
+  constructor(private readonly isNode: boolean) {
     this.step({ kind: 'known', nodeIds: MEMBERS });
     this.step({ kind: 'peers', nodeIds: MEMBERS.slice(1) });
   }
@@ -56,18 +56,18 @@ class Receiver {
 
   receive(received: GossipMessage__Output): void {
     const message = dropFutureEpochs(unpackRows(received, this.epochs), SELF.epoch);
-    const from = TRUSTED.id;
+    const from = FULL_NODE.id;
     for (const swim of message.swim.flatMap((packet) => decodeSwimMessage(packet) ?? []))
       this.step({
         kind: 'message',
         from,
-        message: this.isTrusted ? swim : filterMembershipMessage(from, SELF, swim),
+        message: this.isNode ? swim : filterMembershipMessage(from, SELF, swim),
       });
-    const { facts, window } = this.isTrusted ? message : filterLoadReports(from, message);
+    const { facts, window } = this.isNode ? message : filterLoadReports(from, message);
     if (window === null) return;
     const entries = this.loads.decodeUpdates(facts, window, SELF.id, this.nowMs);
     for (const entry of entries) {
-      assert(this.isTrusted ? MEMBERS.slice(1).includes(entry.nodeId) : entry.nodeId === from);
+      assert(this.isNode ? MEMBERS.slice(1).includes(entry.nodeId) : entry.nodeId === from);
       assert(
         Object.values(entry).every((value) => typeof value !== 'number' || (value >= 0 && value < Infinity)),
       );
@@ -78,8 +78,8 @@ class Receiver {
 
 export const fuzz: FuzzTarget = (data) => {
   const input = new FuzzInput(data, ['a'.repeat(16), 'b'.repeat(16)]);
-  const sender = input.pick([TRUSTED, UNTRUSTED]);
-  const receiver = new Receiver(sender === TRUSTED);
+  const sender = input.pick([FULL_NODE, ROOTLESS]);
+  const receiver = new Receiver(sender === FULL_NODE);
   while (!input.isEmpty) {
     const message = gatedMessage<GossipMessage__Output>(input, 'Peer/Gossip', 'request', sender);
     if (message !== undefined) receiver.receive(message);

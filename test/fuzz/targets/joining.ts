@@ -15,7 +15,7 @@ import { parseMemberCertificate } from '../../../agent/cluster/rpc/member-certif
 import { commonNameOf, memberOf } from '../../../agent/cluster/rpc/member-names';
 import { verifyAddress, verifyAuthority, verifyRemoval } from '../../../agent/cluster/rpc/roster-entries';
 import type { Roster__Output } from '../../../proto';
-import { assertPrintable, FuzzInput, gatedMessage, UNTRUSTED, type FuzzTarget } from '../input';
+import { assertPrintable, FuzzInput, gatedMessage, ROOTLESS, type FuzzTarget } from '../input';
 
 // The private key no longer exists.
 const AUTHORITY_PEM = `-----BEGIN CERTIFICATE-----
@@ -32,7 +32,7 @@ const AUTHORITY = new X509Certificate(AUTHORITY_PEM);
 const WORDS = [
   ...[
     'krg-node-',
-    'krg-host-',
+    'krg-worker-',
     'krg-tasks-',
     '1',
     '0',
@@ -65,11 +65,12 @@ async function checkRequest(pem: string): Promise<void> {
 
 function playCertificate(input: FuzzInput): void {
   const member = parseMemberCertificate(pemOf('CERTIFICATE', input.rest()), AUTHORITY);
-  if (member !== undefined) assert.deepEqual([member.id, member.name, member.isUntrusted], [2, 'n2', true]);
+  // The CA has signed only one certificate, which has the retired name `krg-host-2`.
+  assert.equal(member, undefined);
 }
 
 function playRoster(input: FuzzInput): void {
-  const roster = gatedMessage<Roster__Output>(input, 'Peer/Roster', 'request', UNTRUSTED);
+  const roster = gatedMessage<Roster__Output>(input, 'Peer/Roster', 'request', ROOTLESS);
   if (roster === undefined) return;
   assert(!roster.certificates.some((pem) => parseMemberCertificate(pem, AUTHORITY)));
   assert(!roster.removals.some((removal) => verifyRemoval(removal, AUTHORITY)));

@@ -1,22 +1,19 @@
-// Fuzzes the decisions about valid messages from an untrusted node or a rootless agent: the authorization of
-// requests, and the filters for replies and updates. The sender may act only on its own guest, and may report
-// only its own processes and its confirmed guest.
+// Fuzzes the decisions about valid messages from a worker or a rootless agent: the authorization of requests, and the
+// filters for a rootless agent's replies and updates. A rootless agent may act and report only for its owner.
 //
-// Covers: agent/cluster/rpc/peer-authorization.ts agent/cluster/rpc/untrusted-authorization.ts
-// Covers: agent/cluster/rpc/untrusted-filter.ts
+// Covers: agent/cluster/rpc/peer-authorization.ts agent/cluster/rpc/rootless-filter.ts
 import assert from 'node:assert/strict';
-import type { ClusterNode } from '../../../agent/cluster/rpc/member-names';
 import {
   callDenialReason,
   taskDenialReason,
   withOwnerIdentity,
 } from '../../../agent/cluster/rpc/peer-authorization';
 import type { PeerCallName } from '../../../agent/cluster/rpc/peer-client';
-import { claimedPids, filterChange, filterReply } from '../../../agent/cluster/rpc/untrusted-filter';
+import { filterChange, filterReply } from '../../../agent/cluster/rpc/rootless-filter';
 import type { ClusterChange__Output } from '../../../proto';
 import { CALL_LIMITS } from '../../../proto/call-limits';
 import { homeOf } from '../../../proto/pid';
-import { FuzzInput, gatedMessage, GUEST, ROOTLESS, TRUSTED, UNTRUSTED, type FuzzTarget } from '../input';
+import { FuzzInput, gatedMessage, GUEST, ROOTLESS, FULL_NODE, WORKER, type FuzzTarget } from '../input';
 
 interface Request {
   readonly pid?: number;
@@ -45,64 +42,56 @@ const REPORTS = [
   'Reserve',
   'Inventory',
 ];
-const GUEST_CALLS = ['TransferLocks', 'TransferSockets', 'Reserve', 'Migrate'];
-const ROOT_CALLS = ['Prepare', 'Dump', 'Control', 'Power', 'Terminate', 'Capabilities', 'Checkpoint'];
+const ROOT_CALLS = ['Prepare', 'Dump', 'Power', 'Terminate'];
 const nodeOfGuest = (pid: number): number => (pid === GUEST.pid ? GUEST.node : 3);
 const ENDPOINTS = { sourceOf: nodeOfGuest, targetOf: nodeOfGuest, remoteNodeOf: nodeOfGuest };
-const guestsOf = ({ owner }: ClusterNode): Map<number, typeof GUEST> =>
-  new Map(owner === undefined ? [[GUEST.pid, GUEST]] : []);
+const AGENT = { ...ROOTLESS, owner: ROOTLESS.owner! };
 
 const isOwner = (actor: Request['actor']): boolean =>
   actor?.uid === ROOTLESS.owner?.uid && actor?.userName === ROOTLESS.owner?.userName;
 
 function playRequest(input: FuzzInput): void {
-  const [method, sender] = [input.pick(METHODS), input.pick([UNTRUSTED, ROOTLESS, TRUSTED])];
+  const [method, sender] = [input.pick(METHODS), input.pick([WORKER, ROOTLESS, FULL_NODE])];
   const received = gatedMessage<Request>(input, `Peer/${method}`, 'request', sender);
   if (received === undefined) return;
   const request = sender.owner === undefined ? received : withOwnerIdentity(sender.owner, received);
   if (callDenialReason(method, request, sender.id, ENDPOINTS, sender) !== undefined) return;
   if (sender === ROOTLESS && request.actor !== undefined) assert(isOwner(request.actor));
-  if (sender !== UNTRUSTED) return;
+  if (sender !== WORKER) return;
   assert(!ROOT_CALLS.includes(method));
-  if (GUEST_CALLS.includes(method)) assert.equal(request.tree?.pid ?? request.pid, GUEST.pid);
 }
 
 function playTask(input: FuzzInput): void {
-  const sender = input.pick([UNTRUSTED, TRUSTED]);
+  const sender = input.pick([WORKER, FULL_NODE]);
   const chunk = gatedMessage<Request>(input, 'TaskHost/Host', 'request', sender);
   if (chunk === undefined || taskDenialReason(chunk, sender.id, ROOTLESS.owner, sender) !== undefined) return;
-  assert.equal(sender, TRUSTED);
+  assert.equal(sender, FULL_NODE);
   if (chunk.start) assert.deepEqual([homeOf(chunk.start.pid), chunk.start.uid], [2, ROOTLESS.owner?.uid]);
 }
 
-function checkReply(
-  { processes = [], jobs = [], nodes = [], entries = [] }: Reply,
-  sender: ClusterNode,
-): void {
+function checkReply({ processes = [], jobs = [], nodes = [], entries = [] }: Reply): void {
   for (const { pid, uid } of [...processes, ...nodes.flatMap(({ spans = [] }) => spans)]) {
-    if (homeOf(pid) !== sender.id) assert.deepEqual([sender, pid, uid], [UNTRUSTED, GUEST.pid, GUEST.uid]);
-    if (sender.owner !== undefined) assert.equal(uid, sender.owner.uid);
+    assert.deepEqual([homeOf(pid), uid], [AGENT.id, AGENT.owner.uid]);
   }
   for (const { pid } of [...jobs, ...entries.flatMap(({ migration }) => migration ?? [])])
-    assert.equal(homeOf(pid), sender.id);
-  assert(nodes.length <= 1 && entries.every(({ node }) => node === sender.id));
+    assert.equal(homeOf(pid), AGENT.id);
+  assert(nodes.length <= 1 && entries.every(({ node }) => node === AGENT.id));
 }
 
 function playReply(input: FuzzInput): void {
-  const [method, sender] = [input.pick(REPORTS) as PeerCallName, input.pick([UNTRUSTED, ROOTLESS])];
-  const request = gatedMessage<never>(input, `Peer/${method}`, 'request', TRUSTED);
+  const [method, sender] = [input.pick(REPORTS) as PeerCallName, AGENT];
+  const request = gatedMessage<never>(input, `Peer/${method}`, 'request', FULL_NODE);
   const reply = gatedMessage<never>(input, `Peer/${method}`, 'response', sender);
   if (request === undefined || reply === undefined) return;
-  assert(claimedPids(method, reply).every(Number.isInteger));
-  checkReply(filterReply(method, reply, { sender, request, guests: guestsOf(sender) }) as Reply, sender);
+  checkReply(filterReply(method, reply, sender, request) as Reply);
 }
 
 function playChange(input: FuzzInput): void {
-  const sender = input.pick([UNTRUSTED, ROOTLESS]);
+  const sender = AGENT;
   const change = gatedMessage<ClusterChange__Output>(input, 'Peer/Watch', 'response', sender);
   if (change === undefined) return;
-  const { processes, entries, migrations } = filterChange(sender, change, guestsOf(sender));
-  checkReply({ processes, entries, jobs: migrations }, sender);
+  const { processes, entries, migrations } = filterChange(sender, change);
+  checkReply({ processes, entries, jobs: migrations });
 }
 
 export const fuzz: FuzzTarget = (data) => {

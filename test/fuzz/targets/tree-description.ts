@@ -22,7 +22,7 @@ import {
   type TreeDescription__Output,
 } from '../../../proto';
 import { DEFINITIONS } from '../../../proto/generated/control';
-import { FuzzInput, gatedMessage, GUEST, UNTRUSTED, unlessRejected, type FuzzTarget } from '../input';
+import { FuzzInput, gatedMessage, GUEST, WORKER, unlessRejected, type FuzzTarget } from '../input';
 
 const WORDS = [
   ...['copy', '10.0.0.1:80', '[::1]:1', '6.1=1', ',', '\n', '/dev/ptmx'],
@@ -57,7 +57,7 @@ function checkSockets(description: TreeDescription__Output): void {
 function playManifest(input: FuzzInput): void {
   const receiver = new ManifestReceiver();
   const requests = input.list(() =>
-    gatedMessage<TransferEnd__Output>(input, 'Peer/FinishTransfer', 'request', UNTRUSTED),
+    gatedMessage<TransferEnd__Output>(input, 'Peer/FinishTransfer', 'request', WORKER),
   );
   unlessRejected(/invalid length|more than \d+ frames|invalid stream state|the manifest lacks/, () =>
     requests.forEach((request) => request && receiver.add(request)),

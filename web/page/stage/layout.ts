@@ -48,7 +48,7 @@ export interface BrickPosition {
 type Loads = ReadonlyMap<number, number>;
 type Machine = Pick<NodeRow, 'id' | 'cpus'>;
 
-// More rows than any screen shows. An untrusted node can report any demand.
+// More rows than any screen shows. A process can have any number of threads.
 const MAX_STACK_ROWS = 1024;
 
 // Brick widths are rounded to quarters of a seat, so that small fluctuations in demand do not move the

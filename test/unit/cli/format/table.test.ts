@@ -40,7 +40,7 @@ test('narrows shrinkable columns to fit the last column, down to a minimum width
   ]);
 });
 
-test('replaces control characters so that untrusted text cannot control the terminal', () => {
+test('replaces control characters so that a process name cannot control the terminal', () => {
   expect(printable('a\x1b[2J\nb\u009bc\u202ed\u2028é日')).toBe('a?[2J?b?c?d?é日');
   expect(layoutTable([NAME], [['a\nb']])).toEqual(['NAME', 'a?b']);
 });

@@ -59,6 +59,7 @@ export function sampleNode(fields: Partial<NodeStatus__Output> = {}): NodeStatus
     usedCpus: 0,
     guestLoad: 0,
     untrusted: false,
+    worker: false,
     admission: 'open',
     certificateExpiresMs: 0,
     uid: 0,

@@ -81,22 +81,18 @@ test('counts a promised process as load immediately, and accepts that process at
   expect(driver.state.reservations).toMatchObject({ granted: 1, consumed: 1 });
 });
 
-test.each([
-  ['a trusted', true, 1],
-  ['an untrusted', false, 0],
-])('reserves capacity only for the promise of a trusted node: %s node', async (_, isTrusted, granted) => {
+test('reserves capacity for the promise of another node', async () => {
   const driver = node(0);
   driver.now += 500;
   const peers = {
     self: { id: 1 },
     name: String,
-    isTrusted: () => isTrusted,
     call: async () => ({ ok: true, value: { pid: 77, reason: '' } }),
   };
   const agent = { peers, journal: { add: () => undefined } };
   const rpc = new ReservationRpc(agent as never, undefined as never, (event) => driver.send(event));
   await rpc.steal(findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal'));
-  expect(driver.state.reservations.granted).toBe(granted);
+  expect(driver.state.reservations.granted).toBe(1);
   expect(acceptArrival(driver.state, 0.5, 77, 3).ok).toBe(true);
 });
 

@@ -101,8 +101,8 @@ test('parses no reply after a frame that gRPC does not use', async () => {
 });
 
 describe.each<[string, MemberKind, object[]]>([
-  ['a trusted node', {}, [ALICE]],
-  ['an untrusted node', { isUntrusted: true }, []],
+  ['a full node', {}, [ALICE]],
+  ['a worker', { isWorker: true }, []],
   ['a rootless agent', { owner: { uid: 1000, gid: 1000, userName: 'alice', groupName: 'users' } }, []],
 ])('the accounts that %s receives', (_, kind, users) => {
   test('from Diagnose', async () => {

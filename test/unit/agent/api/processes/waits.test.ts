@@ -73,30 +73,24 @@ describe('a provisional copy', () => {
   });
 });
 
-test.each([
-  ['a trusted', false, ['FileBarrier']],
-  ['an untrusted', true, []], // the home node would refuse the call until the barrier's timeout
-])(
-  'a guest on %s node waits for the barriers that the node may request',
-  async (_kind, isUntrusted, expected) => {
-    const methods: string[] = [];
-    const peers = Object.create(Peers.prototype, {
-      self: { value: { id: 2, isUntrusted } },
-      members: { value: [] },
-      call: {
-        value: (_node: number, method: string) => (methods.push(method), Promise.resolve({ ok: true })),
-      },
-    }) as Peers;
-    const guests = {
-      on: () => undefined,
-      ofCgroup: () => ({ record: { home: 1, sandbox: { hasFiles: true } } }),
-    };
-    const waits = new ProcessWaits(
-      { peers, guests, cgroups: { nameOf: () => 'guest' } } as never,
-      {} as never,
-      NO_DUPLICATES,
-    );
-    await waits.waitForCaller({ request: { pid: 5 } } as AwaitCall, ACTOR, 7);
-    expect(methods).toEqual(expected);
-  },
-);
+test('a guest waits for the file barrier of its home node', async () => {
+  const methods: string[] = [];
+  const peers = Object.create(Peers.prototype, {
+    self: { value: { id: 2 } },
+    members: { value: [] },
+    call: {
+      value: (_node: number, method: string) => (methods.push(method), Promise.resolve({ ok: true })),
+    },
+  }) as Peers;
+  const guests = {
+    on: () => undefined,
+    ofCgroup: () => ({ record: { home: 1, sandbox: { hasFiles: true } } }),
+  };
+  const waits = new ProcessWaits(
+    { peers, guests, cgroups: { nameOf: () => 'guest' } } as never,
+    {} as never,
+    NO_DUPLICATES,
+  );
+  await waits.waitForCaller({ request: { pid: 5 } } as AwaitCall, ACTOR, 7);
+  expect(methods).toEqual(['FileBarrier']);
+});

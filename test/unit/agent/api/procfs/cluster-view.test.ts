@@ -3,154 +3,36 @@
 import { ClusterView } from '../../../../../agent/api/procfs/cluster-view';
 import { RowDeltaEncoder } from '../../../../../agent/api/procfs/row-deltas';
 import { encodeRow } from '../../../../../agent/api/procfs/row-format';
-import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import { localRange } from '../../../../../proto';
 
-test.each([
-  ['a trusted', false, 8],
-  ['an untrusted', true, 1],
-])(
-  'caches the rows of %s node only for the most recent kinds of request',
-  async (_, isUntrusted, cachedCount) => {
-    const requestedGenerations: number[] = [];
-    const call = (_node: number, _call: string, { generation }: { generation: number }): Promise<unknown> => {
-      requestedGenerations.push(generation);
-      const value = {
-        series: 1,
-        generation: 7,
-        rows: Buffer.alloc(0),
-        present: Buffer.alloc(0),
-        uptimeMs: 0,
-        machine: [],
-      };
-      return Promise.resolve({ ok: true, value });
-    };
-    const [self, other] = [1, 2].map((id) => ({ id, name: `n${id}`, isUntrusted: isUntrusted && id === 2 }));
-    const confirmGuests = (): Promise<unknown> => Promise.resolve(new Map());
-    const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
-    const cluster = new ClusterView(
-      { peers: { self, nodes: [self, other], call, confirmGuests, on: () => undefined } } as never,
-      localView as never,
-      () => Promise.resolve('anna'),
-    );
-    const requestView = (kind: string): Promise<unknown> =>
-      cluster.snapshot([kind], { uid: 1000, gid: 1000 });
-    await requestView('stat');
-    await requestView('stat');
-    expect(requestedGenerations).toEqual([0, 7]);
-    for (let count = 0; count < cachedCount; count++) await requestView(`invented${count}`);
-    await requestView('stat');
-    expect(requestedGenerations.at(-1)).toBe(0);
-  },
-);
-
-test("filters an untrusted node's rows only while the node's budget can pay", async () => {
-  const rows = Array.from({ length: 200 }, (_, index) => {
-    const pid = localRange(2).low + index;
-    const texts = {
-      head: `${pid} (a) S${' 1'.repeat(18)}`,
-      middle: '',
-      tail: '',
-      status: '',
-      cmdline: 'listed',
-    };
-    return encodeRow({
-      pid,
-      tgid: pid,
-      uid: 0,
-      gid: 0,
-      startTicks: 1,
-      processor: 0,
-      ...texts,
-      files: new Map(),
-    });
-  });
-  const delta = new RowDeltaEncoder(1).encode(rows, { series: 0, generation: 0 });
-  const value = { ...delta, rows: Buffer.concat(rows), uptimeMs: 0, machine: [] };
-  const [self, other] = [
-    { id: 1, name: 'n1' },
-    { id: 2, name: 'n2', isUntrusted: true },
-  ] as const;
-  const peers = {
-    ...{ self, nodes: [self, other], on: () => undefined },
-    call: () => Promise.resolve({ ok: true, value }),
-    confirmGuests: () => Promise.resolve(new Map()),
-  };
-  const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
-  const countRows = async (): Promise<number> => {
-    const cluster = new ClusterView({ peers } as never, localView as never, () => Promise.resolve('anna'));
-    return (await cluster.snapshot([], { uid: 0, gid: 0 })).toString('latin1').split('listed').length - 1;
-  };
-  expect(await countRows()).toBe(200);
-  budgetOf(other).charge(3_600_000);
-  expect(await countRows()).toBe(0);
-});
-
-describe('many untrusted nodes', () => {
-  const [HOSTILE_COUNT, HONEST] = [20, 30];
-  const TEXTS = { middle: '', tail: '', status: '' };
-
-  function replyOf(node: number, cmdline: string, rowCount: number, cpuinfo: Buffer): unknown {
-    const rows = Array.from({ length: rowCount }, (_, index) => {
-      const pid = localRange(node).low + index;
-      const ids = { pid, tgid: pid, uid: 0, gid: 0, startTicks: 1, processor: 0 };
-      return encodeRow({
-        ...ids,
-        ...TEXTS,
-        head: `${pid} (a) S${' 1'.repeat(18)}`,
-        cmdline,
-        files: new Map(),
-      });
-    });
-    const delta = new RowDeltaEncoder(node).encode(rows, { series: 0, generation: 0 });
-    return {
-      ...delta,
-      rows: Buffer.concat(rows),
+test('caches the rows of a node only for the most recent kinds of request', async () => {
+  const requestedGenerations: number[] = [];
+  const call = (_node: number, _call: string, { generation }: { generation: number }): Promise<unknown> => {
+    requestedGenerations.push(generation);
+    const value = {
+      series: 1,
+      generation: 7,
+      rows: Buffer.alloc(0),
+      present: Buffer.alloc(0),
       uptimeMs: 0,
-      machine: [{ name: 'cpuinfo', text: cpuinfo }],
+      machine: [],
     };
-  }
-
-  // The budgets of CPU time only delay the nodes, which can supply their data over many listings.
-  beforeEach(() => {
-    const budget = Object.getPrototypeOf(budgetOf({ id: 3, isUntrusted: true })) as ReturnType<
-      typeof budgetOf
-    >;
-    jest.spyOn(budget, 'charge').mockReturnValue();
-  });
-  afterEach(() => jest.restoreAllMocks());
-
-  test.each([
-    ['rows', 'x'.repeat(60_000), 200, Buffer.alloc(0), 128 << 20],
-    ['CPU descriptions', '', 0, Buffer.from(`${'x'.repeat(999)}\n`.repeat(2000)), 20 << 20],
-  ])(
-    'cannot inflate a listing with %s, or displace an honest node',
-    async (_, cmdline, rowCount, cpuinfo, maxBytes) => {
-      const self = { id: 1, name: 'n1' };
-      const ids = [...Array.from({ length: HOSTILE_COUNT }, (_none, index) => index + 3), HONEST];
-      const call = (node: number): Promise<unknown> => {
-        const value =
-          node === HONEST
-            ? replyOf(node, 'honest', 300, Buffer.alloc(0))
-            : replyOf(node, cmdline, rowCount, cpuinfo);
-        return Promise.resolve({ ok: true, value });
-      };
-      const nodes = [self, ...ids.map((id) => ({ id, name: `n${id}`, isUntrusted: true }))];
-      const peers = {
-        self,
-        nodes,
-        call,
-        on: () => undefined,
-        confirmGuests: () => Promise.resolve(new Map()),
-      };
-      const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
-      const cluster = new ClusterView({ peers } as never, localView as never, () => Promise.resolve('anna'));
-      const view = await cluster.snapshot([], { uid: 0, gid: 0 });
-      expect(view.length).toBeGreaterThan(maxBytes / 4);
-      expect(view.length).toBeLessThan(maxBytes);
-      expect(view.includes('honest')).toBe(true);
-    },
+    return Promise.resolve({ ok: true, value });
+  };
+  const [self, other] = [1, 2].map((id) => ({ id, name: `n${id}` }));
+  const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
+  const cluster = new ClusterView(
+    { peers: { self, nodes: [self, other], call, on: () => undefined } } as never,
+    localView as never,
+    () => Promise.resolve('anna'),
   );
+  const requestView = (kind: string): Promise<unknown> => cluster.snapshot([kind], { uid: 1000, gid: 1000 });
+  await requestView('stat');
+  await requestView('stat');
+  expect(requestedGenerations).toEqual([0, 7]);
+  for (let count = 0; count < 8; count++) await requestView(`invented${count}`);
+  await requestView('stat');
+  expect(requestedGenerations.at(-1)).toBe(0);
 });
 
 describe('private files in the cache', () => {

@@ -65,14 +65,6 @@ describe('node clocks', () => {
     expect([1, 2, 3].map((id) => clocks.shiftMs(id))).toEqual([8_000, 0, 8_500]);
   });
 
-  test('does not let an untrusted node set the uptime', () => {
-    const clocks = new ViewClocks();
-    clocks.recordSample({ id: 2 }, 9_005, 1_000, 1_010);
-    clocks.recordSample({ id: 3, isUntrusted: true }, 1_001_005, 1_000, 1_010);
-    expect(clocks.aheadMs).toBe(8_000);
-    expect([1, 2, 3].map((id) => clocks.shiftMs(id))).toEqual([8_000, 0, -992_000]);
-  });
-
   test('uses the sample with the fastest round trip until the node reboots', () => {
     const clocks = new ViewClocks();
     clocks.recordSample({ id: 2 }, 5_005, 1_000, 1_010);

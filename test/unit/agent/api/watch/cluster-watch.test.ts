@@ -2,14 +2,12 @@
 // stream to each other node and merges the updates.
 import { EventEmitter } from 'node:events';
 import { Duplex } from 'node:stream';
-import { status } from '@grpc/grpc-js';
 import { pino } from 'pino';
 import { ClusterWatch } from '../../../../../agent/api/watch/cluster-watch';
 import { NodeWatch } from '../../../../../agent/api/watch/node-watch';
 import type { WatchStream } from '../../../../../agent/api/watch/subscribers';
 import type { ClusterChange } from '../../../../../proto';
 import { Journal } from '../../../../../agent/platform/daemon/log';
-import { eventually } from '../../../../helpers/eventually';
 
 const log = pino({ level: 'silent' });
 const OTHER = { id: 2, name: 'n2', address: '', port: 1 };
@@ -55,7 +53,6 @@ function createCluster(others: readonly object[] = [OTHER]): {
   const streams: FakeNodeStream[] = [];
   const peers = Object.assign(new EventEmitter(), {
     ...{ self: SELF, members: [SELF, ...others], otherMembers: others },
-    confirmGuests: () => Promise.resolve(new Map()),
     client: () => ({ watch: () => streams[streams.push(new FakeNodeStream()) - 1] }),
   });
   peers.setMaxListeners(0);
@@ -106,23 +103,6 @@ test('shares one stream per node among all watchers, and limits the watchers per
   expect(startWatching(1000).error).toBeUndefined();
 });
 
-test('divides one limit of rows among all untrusted nodes', async () => {
-  jest.useRealTimers(); // the snapshot waits for the silent nodes with a timer that Jest cannot fake
-  const others = Array.from({ length: 100 }, (_, index) => ({ ...OTHER, id: 2 + index, isUntrusted: true }));
-  const { streams, startWatching } = createCluster(others);
-  const watcher = startWatching(0);
-  const processes = Array.from({ length: 150 }, (_, index) => ({
-    pid: 2 * 65_536 + 1000 + index,
-    node: 2,
-  }));
-  streams[0]?.emit('data', { ...EMPTY_CHANGE, processes });
-  const rows = await eventually(
-    () => Promise.resolve(watcher.received.flatMap((change) => change.processes ?? [])),
-    ({ length }) => length > 0,
-  );
-  expect(rows).toHaveLength(100);
-});
-
 test('keeps one update in flight per watcher and then sends only the latest state', async () => {
   const { watch, streams, startWatching } = createCluster();
   const watcher = startWatching(0);
@@ -151,37 +131,6 @@ test('sends an empty update as a keepalive when nothing changes', async () => {
   await jest.advanceTimersByTimeAsync(FIRST_POLL_MS);
   stop();
   expect(watcher.received[1]).toMatchObject({ isSnapshot: false, nodes: [], processes: [] });
-});
-
-test.each([
-  ['invalid data', [{ code: status.DATA_LOSS }]], // as the gate reports it
-  ['an oversized list', [{ ...EMPTY_CHANGE, removedPids: new Array<number>(30_000).fill(7) }]],
-  ['a flood of updates', new Array<typeof EMPTY_CHANGE>(100).fill(EMPTY_CHANGE)],
-])('temporarily disconnects from a node that sends %s', async (_label, changes) => {
-  const { watch, streams, startWatching } = createCluster();
-  const stop = watch.start();
-  startWatching(0);
-  for (const change of changes) streams[0]?.emit('code' in change ? 'error' : 'data', change);
-  expect(streams[0]?.isCancelled).toBe(true);
-  await jest.advanceTimersByTimeAsync(FIRST_POLL_MS);
-  stop();
-  expect(streams).toHaveLength(1);
-});
-
-test('drops oversized process and log entries from a node', async () => {
-  const { streams, startWatching } = createCluster();
-  const watcher = startWatching(0);
-  const long = 'x'.repeat(100_000);
-  const process = { pid: 2 << 16, node: 2, nmigs: 0, comm: 'awk', demand: 1 };
-  const processes = [process, { ...process, pid: process.pid + 1, cantmove: long }];
-  const entries = [
-    { timeMs: 1, node: 2, kind: 'note', text: 'short' },
-    { timeMs: 2, node: 2, kind: 'note', text: long },
-  ];
-  streams[0]?.emit('data', { ...EMPTY_CHANGE, processes, entries });
-  await jest.advanceTimersByTimeAsync(50);
-  expect(watcher.received[0]?.processes).toEqual([process]);
-  expect(watcher.received[0]?.entries).toEqual([entries[0]]);
 });
 
 test('keeps the row of a departed process until its migration has ended', async () => {

@@ -76,8 +76,8 @@ async function startHost(hasKey = true, kindOfSecond: MemberKind = {}) {
   return { host, run, roster, network, lib, removal, keyPem: ca.keyPem, keyFile: tls.authority_key };
 }
 
-test('sends the key to no untrusted node', async () => {
-  const { run, network, keyFile } = await startHost(true, { isUntrusted: true });
+test('sends the key to no worker', async () => {
+  const { run, network, keyFile } = await startHost(true, { isWorker: true });
   expect(await run('move')).toMatchObject({ refusal: { code: 'ca-needs-trusted-node' } });
   expect([network.call.mock.calls, existsSync(keyFile)]).toEqual([[], true]);
 });

@@ -139,50 +139,50 @@ test.each([
 
 describe('names that users could mean for another node', () => {
   const KINDS = {
-    trusted: {},
-    untrusted: { isUntrusted: true },
+    full: {},
+    worker: { isWorker: true },
     rootless: { owner: { uid: 1000, gid: 100, userName: 'alice', groupName: 'users' } },
   };
   type Kind = keyof typeof KINDS;
 
   function joinAs(kind: Kind, machine: number, overrides: object, time = now): Promise<number | string> {
-    const { owner, isUntrusted }: MemberKind = KINDS[kind];
+    const { owner, isWorker }: MemberKind = KINDS[kind];
     const { authority } = startAuthority();
-    const created = authority.tokens.create(1, 0, now.getTime(), owner, isUntrusted);
+    const created = authority.tokens.create(1, 0, now.getTime(), owner, isWorker);
     const token = parseToken(created.ok ? created.value : '')?.id ?? '';
     return admitMachine(authority, token, machine, { isRootless: owner !== undefined, ...overrides }, time);
   }
 
   test.each(['localhost', 'LocalHost.localdomain', 'a.localhost', 'localhost6', 'ip6-loopback', 'Home'])(
-    'keeps %s from untrusted nodes and rootless agents',
+    'keeps %s from workers and rootless agents',
     async (name) => {
-      for (const kind of ['untrusted', 'rootless'] as const)
+      for (const kind of ['worker', 'rootless'] as const)
         expect(await joinAs(kind, 0, { name })).toMatch(refusalText('node-name-reserved', name));
     },
   );
 
   test.each<[Kind, string, Kind, string]>([
-    ['untrusted', 'N3', 'trusted', 'n3'],
-    ['untrusted', 'n3.lab', 'trusted', 'n3'],
-    ['untrusted', 'n3.', 'trusted', 'n3'],
-    ['untrusted', 'n3', 'trusted', 'n3.lab'],
-    ['untrusted', 'n3.local', 'trusted', 'n3.lab'],
-    ['untrusted', 'gpu.example', 'trusted', 'n3'], // the member's address
-    ['rootless', 'gpu', 'trusted', 'n3'],
-    ['untrusted', 'PC', 'untrusted', 'pc.room1'],
-    ['untrusted', 'laptop.lab', 'rootless', 'laptop'],
-    ['trusted', 'n3', 'untrusted', 'n3.lab'],
+    ['worker', 'N3', 'full', 'n3'],
+    ['worker', 'n3.lab', 'full', 'n3'],
+    ['worker', 'n3.', 'full', 'n3'],
+    ['worker', 'n3', 'full', 'n3.lab'],
+    ['worker', 'n3.local', 'full', 'n3.lab'],
+    ['worker', 'gpu.example', 'full', 'n3'], // the member's address
+    ['rootless', 'gpu', 'full', 'n3'],
+    ['worker', 'PC', 'worker', 'pc.room1'],
+    ['worker', 'laptop.lab', 'rootless', 'laptop'],
+    ['full', 'n3', 'worker', 'n3.lab'],
   ])('refuses the %s member %s beside the %s member %s', async (kind, name, otherKind, otherName) => {
     expect(await joinAs(otherKind, 0, { name: otherName, address: 'gpu.example' })).toBe(2);
     expect(await joinAs(kind, 1, { name })).toMatch(refusalText('node-name-confusable', name, otherName));
   });
 
   test.each<[Kind, string, Kind, string]>([
-    ['trusted', 'n3.a.example', 'trusted', 'n3.b.example'],
-    ['trusted', 'localhost', 'trusted', 'n3'],
-    ['untrusted', 'n30', 'trusted', 'n3'],
-    ['untrusted', '10.lab', 'trusted', 'n3'], // an IP address has no short form
-    ['untrusted', 'pc.room1', 'untrusted', 'pc.room2'],
+    ['full', 'n3.a.example', 'full', 'n3.b.example'],
+    ['full', 'localhost', 'full', 'n3'],
+    ['worker', 'n30', 'full', 'n3'],
+    ['worker', '10.lab', 'full', 'n3'], // an IP address has no short form
+    ['worker', 'pc.room1', 'worker', 'pc.room2'],
     ['rootless', 'laptop.alice', 'rootless', 'laptop.bob'],
   ])('admits the %s member %s beside the %s member %s', async (kind, name, otherKind, otherName) => {
     expect(await joinAs(otherKind, 0, { name: otherName })).toBe(2);
@@ -190,13 +190,13 @@ describe('names that users could mean for another node', () => {
   });
 
   test('lets a rebooted machine keep its name, but not change to a confusable name', async () => {
-    expect(await joinAs('untrusted', 0, { name: 'pc' })).toBe(2);
+    expect(await joinAs('worker', 0, { name: 'pc' })).toBe(2);
     // The CA now refuses this pair, which an earlier version or a change of address can have created.
     const ca = { certPem: caPem, keyPem: readFileSync(join(directory, 'key.pem'), 'utf8') };
     const node = { nodeId: 3, nodeName: 'n3', address: 'pc.example', port: 7700 };
     startAuthority().roster.addCertificate((await issueNodeCertificate(ca, node, now)).certPem);
     const rejoin = (name: string): Promise<number | string> =>
-      joinAs('untrusted', 1, { name, previousId: 2 }, new Date(now.getTime() + 1000));
+      joinAs('worker', 1, { name, previousId: 2 }, new Date(now.getTime() + 1000));
     expect(await rejoin('N3')).toMatch(refusalText('node-name-confusable', 'N3', 'n3'));
     expect(await rejoin('pc')).toBe(2);
   });
@@ -238,23 +238,23 @@ test('admits only rootless agents with a user token, and keeps that role on rene
   expect(roster.nodes[1]?.owner).toBeUndefined();
 });
 
-test('admits an untrusted node with an untrusted token, and keeps that role on renewal', async () => {
+test('admits a worker with a token for workers, and keeps that role on renewal', async () => {
   const { authority } = startAuthority();
   const created = authority.tokens.create(1, 0, now.getTime(), undefined, true);
-  const untrustedToken = parseToken(created.ok ? created.value : '')?.id ?? '';
-  expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 0, untrusted: true }]);
-  expect(await admitMachine(authority, untrustedToken, 0, { isRootless: true })).toMatch(
+  const workerToken = parseToken(created.ok ? created.value : '')?.id ?? '';
+  expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 0, worker: true }]);
+  expect(await admitMachine(authority, workerToken, 0, { isRootless: true })).toMatch(
     refusalText('token-not-for-rootless'),
   );
-  expect(await admitMachine(authority, untrustedToken, 0)).toBe(2);
+  expect(await admitMachine(authority, workerToken, 0)).toBe(2);
   const renewed = await authority.renew(
     2,
     signRenewal(requests[1] ?? '', firstKey),
     new Date(now.getTime() + 1000),
   );
-  expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe('CN=krg-host-2');
+  expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe('CN=krg-worker-2');
   expect(await admitMachine(authority, createToken(authority), 2)).toBe(3);
-  expect(startAuthority().roster.nodes.map(({ id, isUntrusted }) => [id, isUntrusted])).toEqual([
+  expect(startAuthority().roster.nodes.map(({ id, isWorker }) => [id, isWorker])).toEqual([
     [2, true],
     [3, undefined],
   ]);

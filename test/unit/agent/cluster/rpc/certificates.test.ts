@@ -7,7 +7,7 @@ import {
   issueNodeCertificate,
   type KeyedCertificate,
 } from '../../../../../agent/cluster/rpc/certificates';
-import { trustedNodeIdOf } from '../../../../../agent/cluster/rpc/member-names';
+import { fullNodeIdOf } from '../../../../../agent/cluster/rpc/member-names';
 
 const now = new Date();
 const DAY_MS = 86_400_000;
@@ -57,7 +57,7 @@ test.each([
   ['', undefined],
   [undefined, undefined],
 ])('the common name %j yields the node ID %j', (name, id) => {
-  expect(trustedNodeIdOf(name)).toBe(id);
+  expect(fullNodeIdOf(name)).toBe(id);
 });
 
 // Performs a mutual TLS handshake with a server that trusts `ca`. Returns the common name in the client's

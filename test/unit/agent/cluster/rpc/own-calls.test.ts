@@ -7,7 +7,7 @@ import type { PeerHandlers } from '../../../../../proto';
 const TREE = { pid: 65_700, generation: 1 };
 
 function resume(handle: (request: unknown) => unknown, request: object, denial?: string, timeoutMs = 60_000) {
-  const calls = createOwnCalls({ Resume: unary(handle) } as unknown as PeerHandlers, 1, () => denial);
+  const calls = createOwnCalls({ Resume: unary(handle) } as unknown as PeerHandlers, () => denial);
   return new Promise((resolve) =>
     calls.get('Resume')?.(request, { deadline: Date.now() + timeoutMs }, (error, reply) =>
       resolve(error?.code ?? reply),

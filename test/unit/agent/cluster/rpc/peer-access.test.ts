@@ -1,19 +1,16 @@
 // Tests authorization on an agent's peer port. Every RPC method is called over real TLS, both by machines
 // that are not cluster members and by members that impersonate other nodes.
 //
-// There are three kinds of member: trusted nodes, untrusted nodes (which run migrated processes but may not
-// control other nodes), and rootless agents (which run as one user and migrate only that user's JavaScript
+// There are three kinds of member: full nodes, workers (which run users' processes but are no home
+// nodes), and rootless agents (which run as one user and migrate only that user's JavaScript
 // tasks). The home node of a process is the node where the process started; that node's ID is `pid >> 16`.
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import type { ClientHttp2Session } from 'node:http2';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as secure, type SecureContextOptions } from 'node:tls';
-import { MAX_OPEN_CALLS } from '../../../../../agent/cluster/rpc/open-calls';
-import { MAX_CONNECTIONS_PER_USER } from '../../../../../agent/platform/native/peer-credentials';
 import {
   createAuthority,
   issueNodeCertificate,
@@ -45,9 +42,8 @@ import { freePort } from '../../../../helpers/free-port';
 const now = new Date();
 const SKIP_SERVER_CHECK = { ALPNProtocols: ['h2'], checkServerIdentity: () => undefined };
 const TWO_YEARS_MS = 2 * 366 * 86_400_000;
-const [PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNIMPLEMENTED] = [7, 8, 12];
-const HANGING_PID = 4242; // calls about this PID never get a reply
-const [UNTRUSTED_NODE, GUEST_PID] = [6, (1 << 16) + 100];
+const [PERMISSION_DENIED, UNIMPLEMENTED] = [7, 12];
+const [WORKER, GUEST_PID] = [6, (1 << 16) + 100];
 const METHODS = Object.keys(methodsOf('Peer'));
 /**
  * This list and the next two hold the methods that a node may not call on behalf of another node. The caller
@@ -81,7 +77,6 @@ const ROOTLESS_METHODS = [
   'Roster',
   'Renew',
   'ListProcesses',
-  'Placements',
   'Log',
   'Watch',
   'History',
@@ -93,31 +88,15 @@ const ROOTLESS_METHODS = [
   'Control',
   'AwaitExit',
 ];
-/**
- * The methods that an untrusted node may call whatever PID the request names. Such a node may also call
- * `GUEST_METHODS`, but only for processes that this home node has sent to that node.
- */
-const UNTRUSTED_METHODS = [
-  'Gossip',
-  'Roster',
-  'Renew',
-  'ListProcesses',
-  'Placements',
-  'ProcView',
-  'Log',
-  'Watch',
-  'History',
-  'Inventory',
-  'Diagnose',
-  'Scheduler',
-  'Why',
-  'ResolveThreads',
-  'Locate',
-  'FileLocks',
-  'CreateSavepoint',
-  'Steal',
+/** The methods that change a node's settings or state, or that only a home node needs. */
+const FULL_NODE_METHODS = [
+  ...HOME_ONLY_METHODS,
+  'SetBalance',
+  'Drain',
+  'Power',
+  'TakeAuthority',
+  'ExchangeQueues',
 ];
-const GUEST_METHODS = ['TransferLocks', 'TransferSockets'];
 // The handlers compare the name with this machine's account, so Alice uses an account that every machine has.
 const ALICE: Owner = { uid: 65_534, gid: 1001, userName: 'nobody', groupName: 'users' };
 
@@ -162,7 +141,7 @@ beforeAll(async () => {
     isRejected: (member: NamedMember) => !roster.isCurrent(member),
   };
   const remoteTrees = {
-    liveNodeOf: (pid: number) => (pid === GUEST_PID ? UNTRUSTED_NODE : 3),
+    liveNodeOf: (pid: number) => (pid === GUEST_PID ? WORKER : 3),
   };
   const migrationStubs = {
     incomingMigrations: { expected: () => ({ source: 3 }) },
@@ -174,13 +153,11 @@ beforeAll(async () => {
     actors.push(actor),
     {}
   );
-  const awaitExit = ({ request: { pid } }: { request: { pid: number } }): Promise<never> => {
-    if (pid === HANGING_PID) return new Promise(() => undefined);
+  const awaitExit = (): Promise<never> => {
     recordReached('waits.waitLocally');
     throw new Error('reached');
   };
-  const explainLocal = (pid: number): Promise<never> => {
-    if (pid === HANGING_PID) return new Promise(() => undefined);
+  const explainLocal = (): Promise<never> => {
     recordReached('scheduler.explainLocal');
     throw new Error('reached');
   };
@@ -305,27 +282,6 @@ test('rejects a resumed TLS session, because its certificate may have expired', 
   first.destroy();
 });
 
-test.each<[string, MemberKind]>([
-  ['the rootless agents of a user', { owner: ALICE }],
-  ['an untrusted node', { isUntrusted: true }],
-])(
-  'applies the per-user connection limit to %s',
-  async (_label, kind) => {
-    const credentials = {
-      port,
-      ...tlsOptionsOf(await certificateOf(clusterCa, 5, now, kind)),
-      ...SKIP_SERVER_CHECK,
-    };
-    const sockets = Array.from({ length: MAX_CONNECTIONS_PER_USER + 1 }, () => secure(credentials).resume());
-    const refused = Promise.race(sockets.map((socket) => once(socket, 'close')));
-    await Promise.all(sockets.map((socket) => once(socket, 'secureConnect')));
-    await refused;
-    expect(sockets.filter(({ destroyed }) => destroyed)).toHaveLength(1);
-    for (const socket of sockets) socket.destroy();
-  },
-  30_000,
-);
-
 test('lets a node act only for itself, its own process trees and the migrations it takes part in', async () => {
   const second = tlsOptionsOf(await certificateOf(clusterCa, 2));
   const [own, foreign] = [
@@ -355,78 +311,39 @@ test('restricts a rootless agent to its permitted methods and to the identity of
     { uid: ALICE.uid, gid: 1001, userName: 'nobody', pid: 0 },
   ]); // the request claimed to be from root
   await callEveryMethod(tlsOptionsOf(await certificateOf(clusterCa, 2)), { pid: 2 << 16, from: 2 });
-  // A trusted node authenticates its own users, so the actor in its request is kept.
+  // A full node authenticates its own users, so the actor in its request is kept.
   expect(actors.at(-1)).toEqual({ uid: 0, gid: 0, pid: 1 });
 });
 
-test('restricts an untrusted node to its permitted methods and to the processes sent to it', async () => {
-  const host = tlsOptionsOf(await certificateOf(clusterCa, UNTRUSTED_NODE, now, { isUntrusted: true }));
-  const deniedMethodsFor = async (pid: number): Promise<string[]> =>
-    deniedMethods(await callEveryMethod(host, { pid, from: UNTRUSTED_NODE })).sort();
-  const refused = (allowed: readonly string[]): string[] =>
-    METHODS.filter((name) => !allowed.includes(name)).sort();
-  expect(await deniedMethodsFor(GUEST_PID)).toEqual(refused([...UNTRUSTED_METHODS, ...GUEST_METHODS]));
-  // `GUEST_METHODS` are denied for a process whose home is the untrusted node, and for a process of node 1
-  // that runs on another node.
-  for (const pid of [(UNTRUSTED_NODE << 16) + 100, (1 << 16) + 101])
-    expect(await deniedMethodsFor(pid)).toEqual(refused(UNTRUSTED_METHODS));
-  expect(deniedMethods(await callEveryMethod(host, { pid: GUEST_PID, from: 2 }))).toContain('Steal');
-  const session = openSession(port, host);
+test('lets a worker act for users and for its guests, but neither as root nor as a home node', async () => {
+  const worker = tlsOptionsOf(await certificateOf(clusterCa, WORKER, now, { isWorker: true }));
+  const denied = deniedMethods(await callEveryMethod(worker, { pid: (WORKER << 16) + 100, from: WORKER }));
+  expect(denied).toEqual(expect.arrayContaining(FULL_NODE_METHODS));
+  for (const method of ['Gossip', 'Renew', 'ListProcesses', 'Reserve', 'Steal', 'TransferLocks'])
+    expect(denied).not.toContain(method);
+  const session = openSession(port, worker);
   const isAccepted = async (name: string, request: object): Promise<boolean> =>
     (await callUnary(session, `/krg.Peer/${name}`, methodsOf('Peer')[name]!.requestSerialize(request)))
       .status !== PERMISSION_DENIED;
-  const migrate = { actor: { uid: 0, gid: 0, pid: 0 } };
-  expect([
-    await isAccepted('Migrate', { ...migrate, pid: GUEST_PID, target: 'home' }),
-    await isAccepted('Migrate', { ...migrate, pid: GUEST_PID, target: '2' }),
-    await isAccepted('Migrate', { ...migrate, pid: GUEST_PID + 1, target: 'home' }),
-    await isAccepted('Reserve', { from: UNTRUSTED_NODE, pid: GUEST_PID, purpose: 'move' }),
-    await isAccepted('Reserve', { from: UNTRUSTED_NODE, pid: GUEST_PID, purpose: 'launch' }),
-    await isAccepted('ProcFile', { pid: 1, name: 'limits' }),
-    await isAccepted('ProcFile', { pid: 1, name: 'environ' }),
-    await isAccepted('ProcView', { kinds: ['threads', 'environ'] }),
-    await isAccepted('Scheduler', { settings: [{ name: 'speed', value: '9' }] }),
-  ]).toEqual([true, false, false, true, false, true, false, false, false]);
-  session.destroy();
-});
-
-test('limits the open calls per method of a rootless agent, and does not count abandoned calls', async () => {
-  const credentials = tlsOptionsOf(await certificateOf(clusterCa, 5, now, { owner: ALICE }));
-  const [first, second] = [openSession(port, credentials), openSession(port, credentials)];
-  const callWithPid = (session: ClientHttp2Session, name: string, pid: number): Promise<RpcStatus> =>
-    callUnary(session, `/krg.Peer/${name}`, methodsOf('Peer')[name]!.requestSerialize({ pid }));
-  const waiting = Array.from({ length: MAX_CONNECTIONS_PER_USER }, () =>
-    callWithPid(first, 'AwaitExit', HANGING_PID),
-  );
-  expect(await callWithPid(first, 'AwaitExit', 1)).toMatchObject({
-    status: RESOURCE_EXHAUSTED,
-    details: expect.stringContaining('has reached the limit of') as string,
+  const [root, alice] = [{ actor: { uid: 0 } }, { actor: { uid: ALICE.uid, userName: ALICE.userName } }];
+  expect({
+    movesGuest: await isAccepted('Migrate', { ...root, pid: GUEST_PID, target: '2' }),
+    movesOther: await isAccepted('Migrate', { ...root, pid: GUEST_PID + 1, target: 'home' }),
+    signalsAsUser: await isAccepted('Control', alice),
+    signalsAsRoot: await isAccepted('Control', root),
+    checkpointsAsRoot: await isAccepted('Checkpoint', { ...root, pid: GUEST_PID + 1 }),
+    readsSettings: await isAccepted('Scheduler', {}),
+    changesSettings: await isAccepted('Scheduler', { settings: [{ name: 'speed', value: '9' }] }),
+  }).toEqual({
+    movesGuest: true,
+    movesOther: false,
+    signalsAsUser: true,
+    signalsAsRoot: false,
+    checkpointsAsRoot: false,
+    readsSettings: true,
+    changesSettings: false,
   });
-  expect(await callWithPid(second, 'AwaitExit', 1)).toMatchObject({ status: RESOURCE_EXHAUSTED });
-  expect(await callWithPid(second, 'Why', 1)).not.toMatchObject({ status: RESOURCE_EXHAUSTED });
-  first.destroy();
-  expect((await Promise.all(waiting)).map(({ status }) => status)).toEqual(waiting.map(() => 'closed'));
-  // Retry until the server has noticed the closed connection.
-  while ((await callWithPid(second, 'AwaitExit', 1)).status === RESOURCE_EXHAUSTED);
-  second.destroy();
-});
-
-test('limits the open calls of an untrusted node across all its connections', async () => {
-  const credentials = tlsOptionsOf(
-    await certificateOf(clusterCa, UNTRUSTED_NODE, now, { isUntrusted: true }),
-  );
-  const sessions = [openSession(port, credentials), openSession(port, credentials)] as const;
-  const callWithPid = (index: number, pid: number): Promise<RpcStatus> =>
-    callUnary(
-      sessions[index % 2 === 0 ? 0 : 1],
-      '/krg.Peer/Why',
-      methodsOf('Peer')['Why']!.requestSerialize({ pid }),
-    );
-  for (let count = 0; count < 2 * MAX_OPEN_CALLS; count += 1) void callWithPid(count, HANGING_PID);
-  while ((await callWithPid(0, 1)).status !== RESOURCE_EXHAUSTED);
-  sessions[0].destroy();
-  while ((await callWithPid(1, 1)).status === RESOURCE_EXHAUSTED);
-  sessions[1].destroy();
+  session.destroy();
 });
 
 test.each<[string, Owner]>([
@@ -497,10 +414,10 @@ test.each<[string, { start?: { pid: number } }, number, boolean]>([
   expect(taskDenialReason(request, caller) === undefined).toBe(expected);
 });
 
-test('does not let an untrusted node start a task', () => {
+test('does not let a worker start a task', () => {
   const start = { pid: (5 << 16) + 100 };
-  expect(taskDenialReason({ start }, 5, undefined, { isUntrusted: true })).toBe(
-    'node 5 is untrusted and may not send tasks to other nodes',
+  expect(taskDenialReason({ start }, 5, undefined, { isWorker: true })).toBe(
+    'node 5 is a worker and may not send tasks to other nodes',
   );
 });
 
@@ -514,7 +431,7 @@ test('does not serve the Local service on the peer port', async () => {
 
 test.each<[string, MemberKind]>([
   ['a rootless agent', { owner: ALICE }],
-  ['an untrusted node', { isUntrusted: true }],
+  ['a worker', { isWorker: true }],
 ])('closes a stream relay opened by %s', async (_label, kind) => {
   const own = await certificateOf(clusterCa, 5, now, kind);
   const tls = {

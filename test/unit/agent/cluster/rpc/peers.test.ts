@@ -2,13 +2,8 @@
 import { EventEmitter } from 'node:events';
 import { createAuthority, issueNodeCertificate } from '../../../../../agent/cluster/rpc/certificates';
 import type { Config } from '../../../../../agent/platform/config/config';
-import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import { Peers } from '../../../../../agent/cluster/rpc/peers';
-import {
-  callWithDeadline,
-  type TlsFiles,
-  type UnaryCallback,
-} from '../../../../../agent/cluster/rpc/peer-client';
+import { callWithDeadline, type TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';
 import type { NodeStatus__Output } from '../../../../../proto';
 import { serveStubAgent } from '../../../../helpers/peer-server';
 import { refusalText } from '../../../../helpers/refusal-matchers';
@@ -62,23 +57,4 @@ test('still describes the route to a former peer after this node has been remove
   roster.emit('changed');
   expect(peers.otherNodes).toEqual([]);
   expect(peers.route(2)).toEqual({ from: 'n1', node: 'n2', endpoint: '10.0.0.2:7700' });
-});
-
-test("stops filtering replies that have waited together once the sender's budget is overdrawn", async () => {
-  const [self, other] = [1, 2].map((id) => ({ id, name: `n${id}`, address: `10.0.0.${id}`, port: 7700 }));
-  const untrusted = { ...other, id: 2, name: 'n2', isUntrusted: true };
-  const peers = new Peers({ node: self, peers: [untrusted] } as unknown as Config, {} as TlsFiles);
-  const ResolveThreads = (_request: unknown, _options: unknown, done: UnaryCallback<unknown>): void =>
-    done(null, { pids: [65_601] });
-  jest.spyOn(peers, 'client').mockReturnValue({ ResolveThreads } as never);
-  let filterCount = 0;
-  // The filter looks up the claimed PID. Here, each such lookup counts as a minute of CPU time.
-  const has = (): boolean => (filterCount++, budgetOf(untrusted).charge(60_000), true);
-  jest.spyOn(peers, 'confirmGuests').mockResolvedValue({ has } as never);
-
-  const calls = Array.from({ length: 8 }, () => peers.call(2, 'ResolveThreads', { tids: [65_601] }, 1000));
-  const codes = (await Promise.all(calls)).map((reply) => (reply.ok ? 'ok' : reply.error.code));
-
-  expect(filterCount).toBe(1);
-  expect(codes).toEqual(['ok', ...Array<string>(7).fill('peer-timeout')]);
 });

@@ -6,7 +6,6 @@ import { createServer as createPlainServer } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { runInThisContext } from 'node:vm';
 import { createAuthority, issueNodeCertificate } from '../../../../../agent/cluster/rpc/certificates';
-import { budgetOf } from '../../../../../agent/cluster/rpc/peer-budget';
 import {
   encodeFrame,
   encodeRefused,
@@ -57,7 +56,7 @@ describe('over TLS', () => {
       call: () => kinds.push('call'),
       relay: (socket) => {
         kinds.push('relay');
-        accepted = new RelaySocket(socket, budgetOf({ id: 1 }));
+        accepted = new RelaySocket(socket);
         accepted.on('frame', (frame) =>
           accepted?.send(
             FRAME.refused,
@@ -71,7 +70,7 @@ describe('over TLS', () => {
 
   afterAll(() => listener.close());
 
-  // A node trusts itself, even if it is an untrusted node.
+  // A node trusts itself, even if it is a worker.
   test("rejects the listener's own node ID with a former key", async () => {
     const relay = RelaySocket.dial({ id: 2, address: '127.0.0.1', port }, formerRemote).join(TREE_REF);
     await nextEvent(relay, 'close');
@@ -143,7 +142,7 @@ describe('an idle relay', () => {
       once(server, 'connection'),
       once(localSocket, 'connect'),
     ])) as unknown as [[Socket], unknown];
-    relay = new RelaySocket(localSocket as TLSSocket, budgetOf({ id: 2 }));
+    relay = new RelaySocket(localSocket as TLSSocket);
   });
 
   afterEach(() => {

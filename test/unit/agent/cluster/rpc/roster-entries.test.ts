@@ -12,7 +12,6 @@ import {
 } from '../../../../../agent/cluster/rpc/certificates';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
 import { signAddress, signAuthority, signRemoval } from '../../../../../agent/cluster/rpc/roster-entries';
-import { backgroundWritesDone } from '../../../../../agent/platform/daemon/background-writes';
 
 const directory = mkdtempSync(join(tmpdir(), 'krg-roster-entries-'));
 let ca: KeyedCertificate;
@@ -60,16 +59,6 @@ test("accepts only a node's own, newest, well-formed announcement", async () => 
   relayed.merge(roster.toMessage());
   expect(relayed.nodes.map(({ address }) => address)).toEqual(['10.0.0.5', '10.0.0.1']);
   expect(relayed.digest()).toEqual(roster.digest());
-});
-
-test('limits how often an untrusted node can announce an address', async () => {
-  const node = await issue(2, { kind: { isUntrusted: true } });
-  const roster = rosterWith(node);
-  const clock = jest.spyOn(performance, 'now').mockReturnValue(1000);
-  expect([1, 2].map((sequence) => roster.merge(announce(node, sequence, '10.0.0.5')))).toEqual([true, false]);
-  clock.mockReturnValue(3000);
-  expect(roster.merge(announce(node, 2, '10.0.0.5'))).toBe(true);
-  clock.mockRestore();
 });
 
 test("the certificate of an ID's next holder revokes the previous holder, even without the removal", async () => {
@@ -138,20 +127,4 @@ test('still merges the entries that follow many certificates with re-encoded sig
   genuine.merge(announce(nodes[0]!, 5, '10.0.0.5'));
   deceived.merge(genuine.toMessage());
   expect(deceived.digest()).toEqual(genuine.digest());
-});
-
-test.each([
-  ['an untrusted node in the background', { isUntrusted: true }, []],
-  ['a trusted node at once', {}, ['10.0.0.5']],
-])("writes a peer's entries about %s", async (_, kind, addressesAtOnce) => {
-  const node = await issue(2, { kind });
-  const path = mkdtempSync(join(directory, 'r'));
-  const storedAddresses = (): string[] => new Roster(path, ca.certPem).nodes.map(({ address }) => address);
-  new Roster(path, ca.certPem).merge(
-    { certificates: [node.certPem], ...announce(node, 5, '10.0.0.5') },
-    'later',
-  );
-  expect(storedAddresses()).toEqual(addressesAtOnce);
-  await backgroundWritesDone();
-  expect(storedAddresses()).toEqual(['10.0.0.5']);
 });

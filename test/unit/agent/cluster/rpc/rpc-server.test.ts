@@ -6,7 +6,6 @@ import type { Readable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { credentials, loadPackageDefinition, status, type ServiceError } from '@grpc/grpc-js';
 import { awakeMs } from '../../../../../agent/platform/daemon/awake-clock';
-import { budgetOf, type Sender } from '../../../../../agent/cluster/rpc/peer-budget';
 import { RpcServer } from '../../../../../agent/cluster/rpc/rpc-server';
 import type { Logger } from '../../../../../agent/platform/daemon/log';
 import { packageDefinition, type PeerClient, type PeerPackage } from '../../../../../proto';
@@ -15,10 +14,7 @@ const { krg } = loadPackageDefinition(packageDefinition) as unknown as PeerPacka
 let rpcServer: RpcServer, listener: Server, client: PeerClient, socket: Socket;
 let onAwait: () => void;
 
-let sender: Sender;
-
 beforeEach(async () => {
-  sender = { id: 2 };
   const handlers = {
     AwaitExit: () => onAwait(),
     Drain: (stream: Readable) =>
@@ -32,7 +28,7 @@ beforeEach(async () => {
   } as unknown as Logger);
   listener = createServer((connection) => {
     socket = connection;
-    rpcServer.accept(Object.assign(connection, { getPeerCertificate: () => ({}) }) as TLSSocket, sender);
+    rpcServer.accept(Object.assign(connection, { getPeerCertificate: () => ({}) }) as TLSSocket, 'node');
   }).listen(0, '127.0.0.1');
   await once(listener, 'listening');
   client = new krg.Peer(
@@ -112,15 +108,4 @@ test('keeps a connection without open calls indefinitely', async () => {
   pollEverySecond(awakeMs(), 3600);
   expect(socket.destroyed).toBe(false);
   await callRoster();
-});
-
-test('disconnects an untrusted node that has far overdrawn its budget, as by a flood of calls', async () => {
-  sender = { id: 3, isUntrusted: true };
-  await callRoster();
-  expect(socket.destroyed).toBe(false);
-  budgetOf(sender).charge(60_000);
-  const error = await new Promise(
-    (resolve) => void client.roster({}, { deadline: Date.now() + 3000 }, resolve),
-  );
-  expect([error, socket.destroyed]).toMatchObject([{ code: status.UNAVAILABLE }, true]);
 });

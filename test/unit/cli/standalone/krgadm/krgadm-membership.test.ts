@@ -147,13 +147,6 @@ test('nodes del keeps a node that cannot be drained, unless --force is given', a
   expect(removed).toEqual([3]);
 });
 
-test('nodes del --force does not wait for the drain of an untrusted node', async () => {
-  nodes = [node(1), { ...node(2), untrusted: true }, { ...node(3), untrusted: true }];
-  expect(await runTool(krgadm, ['nodes', 'del', '-n', '3', '--force'])).toMatchObject({ status: 0 });
-  expect(await runTool(krgadm, ['nodes', 'del', '-n', '2'])).toMatchObject({ status: 0 });
-  expect([drainRequests, removed]).toEqual([[{ node: 'n2', leave: true }], [3, 2]]);
-});
-
 test('nodes del drains nothing when the certificate authority is on another node', async () => {
   isAuthorityRemote = true;
   expect(await runTool(krgadm, ['nodes', 'del', '-a'])).toMatchObject({
@@ -212,7 +205,17 @@ test('creates, lists and revokes tokens, and rejects invalid arguments', async (
 test.each([
   [
     ['token'],
-    [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, maxUses: 1, useCount: 0, uid: 0, untrusted: false }],
+    [
+      {
+        id: 'abcdefgh',
+        expiresMs: 1_763_700_000_000,
+        maxUses: 1,
+        useCount: 0,
+        uid: 0,
+        untrusted: false,
+        worker: false,
+      },
+    ],
   ],
   [['token', 'create'], { address: 'n1:7701', token: 'krg1.24.0', command: 'krgadm join n1:7701 --token -' }],
   [['netboot'], { on: false, interface: null, problem: null, version: null }],

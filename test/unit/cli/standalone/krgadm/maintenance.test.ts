@@ -116,7 +116,7 @@ describe('the check for processes that a reboot would kill', () => {
     ['the node itself', 'n2', {}, 0],
     ['an online node', 'n3', { state: 'online' }, 0],
     ['a suspect node', 'n3', { state: 'suspect' }, 0],
-    ['an untrusted node that may run such a process', 'n3', { state: 'online', untrusted: true }, 1],
+    ['a worker that may run such a process', 'n3', { state: 'online', worker: true }, 1],
   ])('refuses if %s stays silent', async (_label, name, status, count) => {
     [thirdNode, remoteCount] = [status, count];
     silence(name);
@@ -126,7 +126,7 @@ describe('the check for processes that a reboot would kill', () => {
   test.each<[string, NodeStatus]>([
     ['a dead node', { state: 'dead' }],
     ['a rootless agent', { state: 'online', admission: 'tasks' }],
-    ['an untrusted node that runs no such process', { state: 'online', untrusted: true }],
+    ['a worker that runs no such process', { state: 'online', worker: true }],
   ])('ignores the silence of %s', async (_label, status) => {
     thirdNode = status;
     silence('n3');

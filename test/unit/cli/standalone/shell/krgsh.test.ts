@@ -165,18 +165,13 @@ test('quotes any string as a single shell word', () => {
   ]);
 });
 
-test.each(['fast', '3', '10.0.0.3'])(
-  'ignores a member that is not trusted and claims the address %s',
-  (address) => {
-    for (const kind of [{ untrusted: true }, { admission: 'tasks' }]) {
-      const impostor = { id: 4, name: 'n4', address, ...kind };
-      expect(parseKrgsh([address, 'ls'], [impostor, ...nodes])).toMatchObject({ value: { node: fast } });
-    }
-  },
-);
+test.each(['fast', '3', '10.0.0.3'])('ignores a rootless agent that claims the address %s', (address) => {
+  const impostor = { id: 4, name: 'n4', address, admission: 'tasks' };
+  expect(parseKrgsh([address, 'ls'], [impostor, ...nodes])).toMatchObject({ value: { node: fast } });
+});
 
-test('refuses -p before a node ID if an untrusted node is named like the command', () => {
-  const impostor = { id: 4, name: 'time', address: '10.0.0.4', untrusted: true };
+test('refuses -p before a node ID if a worker is named like the command', () => {
+  const impostor = { id: 4, name: 'time', address: '10.0.0.4', worker: true };
   const parse = (...argv: string[]): unknown => parseKrgsh(argv, [...nodes, impostor]);
   expect(parse('-p', '2', 'time', 'make')).toMatchObject({ error: { code: 'ambiguous-port-argument' } });
   expect(parse('-p', '-n', '2', 'time', 'make')).toMatchObject({ value: { nodes: [n2] } });

@@ -2,13 +2,13 @@
 // ordinary user (its owner) and migrates only JavaScript tasks. A rootless agent is trusted only about itself
 // and its owner's tasks. The ID of a process's home node is `pid >> 16`. Also tests how the common name in
 // a certificate identifies a member.
-import { commonNameOf, memberOf, type ClusterNode } from '../../../../../agent/cluster/rpc/member-names';
+import { commonNameOf, memberOf } from '../../../../../agent/cluster/rpc/member-names';
 import {
   filterChange,
   filterLoadReports,
   filterMembershipMessage,
   filterReply,
-} from '../../../../../agent/cluster/rpc/untrusted-filter';
+} from '../../../../../agent/cluster/rpc/rootless-filter';
 import type { Process__Output } from '../../../../../proto';
 import { alias } from '../../../../../proto/pid';
 import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
@@ -24,51 +24,25 @@ const rootlessNode = {
   name: 'laptop',
   owner: { uid: 1000, gid: 1000, userName: 'alice', groupName: 'users' },
 };
-const untrustedNode = { ...rootNode, id: 4, name: 'n4', isUntrusted: true } as const;
-const GUEST = (1 << 16) + 70;
-const NO_GUESTS = new Map<number, never>();
-const GUESTS = new Map([[GUEST, { pid: GUEST, node: 4, uid: 1000, gid: 100, treeRoot: GUEST, nmigs: 1 }]]);
 
 function filterProcesses(
-  sender: ClusterNode,
+  sender: typeof rootlessNode,
   processes: Process__Output[],
   pids: number[],
 ): Process__Output[] {
-  const guests = sender === untrustedNode ? GUESTS : NO_GUESTS;
-  return filterReply('ListProcesses', { processes, unreachable: [] }, { sender, request: { pids }, guests })
-    .processes;
+  return filterReply('ListProcesses', { processes, unreachable: [] }, sender, { pids }).processes;
 }
 
-test("keeps only an untrusted node's own processes and confirmed guests, with the owner that the home states", () => {
-  const [own, victim] = [(4 << 16) + 70, (1 << 16) + 71];
-  const reported = [own, GUEST, victim, 1].map((pid) =>
-    sampleProcess({ pid, node: 4, home: 3, uid: 7, nmigs: 99 }),
-  );
-  expect(filterProcesses(untrustedNode, reported, [])).toMatchObject([
-    { pid: own, home: 4, uid: 7 },
-    { pid: GUEST, home: 1, uid: 1000, nmigs: 1 },
-  ]);
-  expect(filterProcesses(untrustedNode, reported, [GUEST])).toMatchObject([{ pid: GUEST }]);
-  const context = { sender: untrustedNode, request: { tids: [1, 2, 3] }, guests: GUESTS };
-  expect(filterReply('ResolveThreads', { pids: [own, GUEST, victim, own] }, context).pids).toEqual([
-    own,
-    GUEST,
-    0,
-  ]);
+test("does not let a rootless agent attach its task to another node's tree", () => {
+  const row = sampleProcess({ pid: (5 << 16) + 70, node: 5, treeRoot: (1 << 16) + 71 });
+  expect(filterProcesses(rootlessNode, [row], [])).toMatchObject([{ treeRoot: 0 }]);
 });
 
-test("does not let a restricted member attach its own process to another node's tree", () => {
-  const treeRoot = (1 << 16) + 71;
-  for (const sender of [untrustedNode, rootlessNode]) {
-    const row = sampleProcess({ pid: (sender.id << 16) + 70, node: sender.id, treeRoot });
-    expect(filterProcesses(sender, [row], [])).toMatchObject([{ treeRoot: 0 }]);
-  }
-});
-
-test("drops the load reports about other nodes from an untrusted node's reply to a reservation", () => {
-  const reply = { updates: [{ node: 1 }, { node: 4 }] } as never;
-  const context = { sender: untrustedNode, request: {}, guests: NO_GUESTS };
-  expect(filterReply('Reserve', reply, context).updates).toEqual([{ node: 4 }]);
+test("drops a rootless agent's load reports about other nodes, and its owners of threads", () => {
+  const reply = { updates: [{ node: 1 }, { node: 5 }] } as never;
+  expect(filterReply('Reserve', reply, rootlessNode, {}).updates).toEqual([{ node: 5 }]);
+  const pids = [(5 << 16) + 70, (1 << 16) + 70];
+  expect(filterReply('ResolveThreads', { pids }, rootlessNode, {}).pids).toEqual([pids[0], 0]);
 });
 
 test('keeps only the own tasks of a rootless agent and attributes them to its owner', () => {
@@ -93,7 +67,7 @@ const EMPTY_CHANGE = {
   ...{ entries: [], migrations: [], migrationsChanged: false, viewer: null },
 };
 
-test('keeps only watch updates about processes that run on the sender or have their home there', () => {
+test('drops the watch updates of a rootless agent about the processes of other nodes', () => {
   const processes = [
     { pid: (2 << 16) + 9, node: 3 },
     { pid: (1 << 16) + 9, node: 2 },
@@ -103,15 +77,7 @@ test('keeps only watch updates about processes that run on the sender or have th
     { pid: (2 << 16) + 9, source: 2, target: 1 },
     { pid: (1 << 16) + 9, source: 1, target: 2 },
   ];
-  const change = { ...EMPTY_CHANGE, processes, migrations };
-  expect(filterChange(rootNode, change, NO_GUESTS)).toEqual({
-    ...change,
-    processes: processes.slice(0, 2),
-    migrations: migrations.slice(0, 1),
-  });
-  expect(filterChange(rootlessNode, { ...EMPTY_CHANGE, processes, migrations }, NO_GUESTS)).toEqual(
-    EMPTY_CHANGE,
-  );
+  expect(filterChange(rootlessNode, { ...EMPTY_CHANGE, processes, migrations })).toEqual(EMPTY_CHANGE);
 });
 
 test('attributes the history of a rootless agent to that agent, and keeps only its own tasks', () => {
@@ -132,16 +98,14 @@ test('attributes the history of a rootless agent to that agent, and keeps only i
   const history = {
     nodes: [1, 2].map((node) => ({ node, startMs: 0, intervalMs: 1, loadCenti: [], spans })),
   };
-  const context = { sender: rootlessNode, request: {}, guests: NO_GUESTS };
-  expect(filterReply('History', history, context).nodes).toMatchObject([
+  expect(filterReply('History', history, rootlessNode, {}).nodes).toMatchObject([
     { node: 5, spans: [{ pid: (5 << 16) + 9, uid: 1000 }] },
   ]);
 });
 
 test('attributes the log entries of a rootless agent to that agent', () => {
-  const context = { sender: rootlessNode, request: {}, guests: NO_GUESTS };
   const reply = { entries: [sampleEntry({ node: 1 })], unreachable: ['n1'] };
-  expect(filterReply('Log', reply, context)).toEqual({
+  expect(filterReply('Log', reply, rootlessNode, {})).toEqual({
     entries: [sampleEntry({ node: 5 })],
     unreachable: [],
   });
@@ -185,13 +149,18 @@ test('keeps only SWIM rumors about the sender, and plausible rumors that the rec
   expect(isDegraded(state)).toBe(false);
 });
 
-test('keeps one rumor about the sender, in the name of the sender', () => {
+test('attributes every rumor to the sender', () => {
   const rumor = { nodeId: 5, status: 'suspect', bootEpoch: 7, bootId: '' } as const;
   const updates = [1, 2, 3].map((number) => ({ ...rumor, incarnation: number, by: number }));
   expect(filterMembershipMessage(5, { id: 1, epoch: 7 }, { kind: 'rumors', updates })).toEqual({
     kind: 'rumors',
-    updates: [{ ...rumor, incarnation: 3, by: 5 }],
+    updates: updates.map((update) => ({ ...update, by: 5 })),
   });
+});
+
+test("counts a rootless agent's ack only for a ping to that agent", () => {
+  const ack = filterMembershipMessage(5, { id: 1, epoch: 7 }, { kind: 'ack', seq: 1, updates: [] });
+  expect(ack).toMatchObject({ onlyTarget: 5 });
 });
 
 test('keeps only the load report of the sender', () => {
@@ -207,9 +176,10 @@ test('keeps only the load report of the sender', () => {
 
 test.each([
   ['krg-node-3', { id: 3 }],
-  ['krg-host-4', { id: 4, isUntrusted: true }],
-  ['krg-host-0', undefined],
-  ['krg-host-4-1000-100', undefined],
+  ['krg-worker-4', { id: 4, isWorker: true }],
+  ['krg-worker-0', undefined],
+  ['krg-worker-4-1000-100', undefined],
+  ['krg-host-4', undefined],
   [
     'krg-tasks-5-1000-100-YWxpY2U6dXNlcnM',
     { id: 5, owner: { uid: 1000, gid: 100, userName: 'alice', groupName: 'users' } },
