@@ -60,15 +60,17 @@ function editStatements(statements: readonly string[], settings: readonly Settin
   const indexByKey = new Map<string, number>();
   let table = '';
   const edited = statements.map((statement, index) => {
-    const header = HEADER.exec(statement);
-    const [, before = '', name, after = ''] = header ?? SETTING.exec(statement) ?? [];
-    if (name === undefined || (header === null && table === '')) return statement;
-    if (header !== null) table = name;
-    const key = header === null ? `${table}.${name}` : table;
+    const parts = splitAtName(statement);
+    if (parts === undefined) return statement;
+    const { isHeader, before, name, after } = parts;
+    if (isHeader) table = name;
+    if (table === '') return statement;
+    const key = isHeader ? table : `${table}.${name}`;
     // A setting takes precedence over a commented-out example of the same key.
     if (!isComment(statement) || !indexByKey.has(currentKey(key))) indexByKey.set(currentKey(key), index);
-    if (whyRemoved(key) !== undefined) return disable(statement, table, key);
-    return before + currentKey(key).slice(header === null ? currentKey(table).length + 1 : 0) + after;
+    return whyRemoved(key) === undefined
+      ? before + currentName(table, key) + after
+      : disable(statement, table, key);
   });
   for (const { table, name, value, comment } of settings) {
     const added = [`# ${comment}`, `${name} = ${JSON.stringify(value)}`];
@@ -81,6 +83,19 @@ function editStatements(statements: readonly string[], settings: readonly Settin
   const firstOther = edited.findIndex((statement) => !statement.startsWith('#'));
   const start = edited[firstOther]?.trim() === '' ? firstOther + 1 : 0;
   return edited.toSpliced(start, 0, ...FORMAT_LINES, '');
+}
+
+function splitAtName(
+  statement: string,
+): { isHeader: boolean; before: string; name: string; after: string } | undefined {
+  const header = HEADER.exec(statement);
+  const [, before = '', name, after = ''] = header ?? SETTING.exec(statement) ?? [];
+  return name === undefined ? undefined : { isHeader: header !== null, before, name, after };
+}
+
+// Returns the name for a header, or else for a key within its table.
+function currentName(table: string, key: string): string {
+  return currentKey(key).slice(key === table ? 0 : currentKey(table).length + 1);
 }
 
 // The keys of a removed table share the explanation above the header.
