@@ -82,7 +82,6 @@ bool read_plan(const struct frame *frame, struct plan *plan) {
     const ShimPlan *from = UNPACK(shim_plan, frame);
     if (from == NULL) return false;
     plan->criu.sandbox_holder = from->sandbox_holder;
-    if (from->is_confined) return fail("confined guests are not supported");
     plan->is_launch = from->criu == NULL;
     plan->mapped_uid = from->mapped_uid;
     if (plan->mapped_uid != 0 && (!plan->is_launch || from->sandbox_holder == NULL))

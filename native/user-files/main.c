@@ -38,7 +38,6 @@ static void run_command(const char *name, const struct frame *frame) {
     else if (IS("locks")) hand_over_locks(REQUEST(lock_handover));
     else if (IS("clear-robust-lists")) clear_robust_lists(REQUEST(expected_processes));
     else if (IS("semaphore-user")) find_semaphore_user(REQUEST(semaphore_search));
-    else if (IS("ipc-objects")) find_ipc_object(REQUEST(ipc_search));
     else if (IS("hand-over-local")) hand_over_sockets(REQUEST(socket_handover), false);
     else if (IS("hand-over-remote")) hand_over_sockets(REQUEST(socket_handover), true);
     else if (IS("hand-over-services")) hand_over_sockets(REQUEST(socket_handover), true);
@@ -55,7 +54,7 @@ static void run_command(const char *name, const struct frame *frame) {
     else if (IS("prefetch")) prefetch_files(REQUEST(prefetch_target));
     else
         die(EXIT_USAGE,
-            "usage: krg-user-files COMMAND, where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, ipc-objects, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, flush, verify or prefetch");
+            "usage: krg-user-files COMMAND, where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, flush, verify or prefetch");
     free_control(request);
 }
 

@@ -67,13 +67,7 @@ static bool has_access(int path_fd, int access_mode) {
     return syscall(SYS_faccessat2, path_fd, "", access_mode, AT_EMPTY_PATH | AT_EACCESS) == 0;
 }
 
-/* An O_PATH descriptor, or -1. `open_flags` is `FoundFile.open_flags`, or -1. */
-struct found_path {
-    int fd, open_flags;
-};
-
-static void print_file(struct found_path found, bool wants_head, bool is_root_controlled) {
-    const int path_fd = found.fd;
+static void print_file(int path_fd, bool wants_head, bool is_root_controlled) {
     struct statx file_stat;
     char name[32], changed[32], created[32], path[PATH_MAX + 16] = "";
     snprintf(name, sizeof name, "/proc/self/fd/%d", path_fd);
@@ -95,53 +89,31 @@ static void print_file(struct found_path found, bool wants_head, bool is_root_co
                 .unique_id = id.text, .has_is_deleted = true, .is_deleted = file_stat.stx_nlink == 0,
                 .is_executable = is_regular && has_access(path_fd, X_OK),
                 .may_read = is_root_controlled && has_access(path_fd, R_OK),
-                .may_write = is_root_controlled && has_access(path_fd, W_OK),
-                .has_open_flags = found.open_flags >= 0, .open_flags = (uint32_t)found.open_flags);
+                .may_write = is_root_controlled && has_access(path_fd, W_OK));
     if (wants_head && is_regular) file->head = read_head(name);
     print_result(CONTROL(path_result, .file = file));
 }
 
-/* `opened` is NULL, or has an entry for each path. */
-static void print_files(int root, const PathsQuery *query, const struct found_path *opened) {
+/* `opened` is NULL, or has an O_PATH descriptor or -1 for each path. */
+static void print_files(int root, const PathsQuery *query, const int *opened) {
     for (size_t i = 0; i < query->n_paths; i++) {
         bool is_root_controlled = true;
-        struct found_path found = {.open_flags = -1};
+        int found;
         if (opened != NULL) found = opened[i];
-        else if (query->is_root_opened)
-            found.fd = resolve_as_root(root, query->paths[i], &is_root_controlled);
-        else found.fd = open_path(root, query->paths[i], query->no_follow);
-        if (found.fd >= 0) print_file(found, query->with_head, is_root_controlled);
+        else if (query->is_root_opened) found = resolve_as_root(root, query->paths[i], &is_root_controlled);
+        else found = open_path(root, query->paths[i], query->no_follow);
+        if (found >= 0) print_file(found, query->with_head, is_root_controlled);
         else print_result(CONTROL(path_result));
-        if (found.fd >= 0) close(found.fd);
+        if (found >= 0) close(found);
     }
 }
 
-/*
- * Opens the file behind a link /proc/PID/fd/N through a copy of the descriptor. The process can replace the
- * descriptor between two reads of /proc, but cannot change the file or the access mode of a copy. Returns -1
- * in `fd` for any other path, and if the descriptor cannot be copied.
- */
-static struct found_path open_through_copy(const char *path) {
-    struct found_path found = {-1, -1};
-    char link[32];
-    int pid, number, end = 0;
-    if (sscanf(path, "/proc/%9d/fd/%9d%n", &pid, &number, &end) != 2 || path[end] != '\0') return found;
-    const int pidfd = pidfd_open(pid), copy = pidfd < 0 ? -1 : pidfd_getfd(pidfd, number);
-    if (pidfd >= 0) close(pidfd);
-    if (copy < 0) return found;
-    snprintf(link, sizeof link, "/proc/self/fd/%d", copy);
-    found = (struct found_path){open_path(-1, link, false), fcntl(copy, F_GETFL)};
-    close(copy);
-    return found;
-}
-
-static struct found_path *open_paths(int root, const PathsQuery *query) {
-    struct found_path *opened = calloc(query->n_paths + 1, sizeof *opened);
+static int *open_paths(int root, const PathsQuery *query) {
+    int *opened = calloc(query->n_paths + 1, sizeof *opened);
     if (opened == NULL) die(EXIT_REFUSED, "out of memory");
     for (size_t i = 0; i < query->n_paths; i++) {
-        if (query->with_open_flags && (opened[i] = open_through_copy(query->paths[i])).fd >= 0) continue;
-        opened[i] = (struct found_path){open_path(root, query->paths[i], query->no_follow), -1};
-        if (opened[i].fd < 0 && errno == EMFILE)
+        opened[i] = open_path(root, query->paths[i], query->no_follow);
+        if (opened[i] < 0 && errno == EMFILE)
             die(EXIT_REFUSED, "cannot look up %zu open files at once: %m", query->n_paths);
     }
     return opened;
@@ -152,7 +124,7 @@ static struct found_path *open_paths(int root, const PathsQuery *query) {
  */
 static void print_files_as_user(int root, const PathsQuery *query) {
     if (fork_for_results("a path lookup with the user's credentials")) {
-        struct found_path *opened = query->is_followed_by_root ? open_paths(root, query) : NULL;
+        int *opened = query->is_followed_by_root ? open_paths(root, query) : NULL;
         if (!become_user(query->user))
             die(EXIT_REFUSED, "cannot switch to user %u for the path lookup: %m", query->user->uid);
         print_files(root, query, opened);

@@ -67,9 +67,8 @@ void hand_over_locks(const LockHandover *request);
  */
 void clear_robust_lists(const ExpectedProcesses *request);
 
-/* These commands search for the use of IPC objects, and reply only if they find such a use. */
+/* Searches for a use of semaphore sets, and replies only if it finds one. */
 void find_semaphore_user(const SemaphoreSearch *request);
-void find_ipc_object(const IpcSearch *request);
 
 /*
  * Passes the sockets of a frozen process tree to krg-netproxy. If the tree leaves or arrives at a remote

@@ -285,7 +285,7 @@ const viewFrame = fc
   .map(([[type, name], fields]) => encodeFrame(type, encodeControl(name, fields)));
 
 const nodeText = fc.constantFrom('', '2', 'NaN', 'all', 'n1,n9');
-const FLAGS = ['locked', 'filtered', 'survive', 'holdOutput', 'allowUntrusted', 'nodeFiles', 'nodeNetwork'];
+const FLAGS = ['locked', 'filtered', 'survive', 'holdOutput', 'nodeFiles', 'nodeNetwork'];
 const runOptions = fc
   .record({
     pid: fc.constantFrom(-1, 1, 131173),

@@ -44,7 +44,6 @@ export class ProxiedNetwork {
       transport: { endpoints, token },
       user: { uid: UID, gid: UID },
       sockets: homeSockets,
-      filterAddresses: false,
     });
     await home.request(FRAME.listen, listen, FRAME.listening);
     const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);

@@ -6,7 +6,7 @@ import { encodeFrame, FRAME } from '../../agent/platform/wire/frames';
 export function runOptions(changes: Partial<RunOptions>): RunOptions {
   return {
     ...{ pid: 0, connection: -1, placement: 'home', node: '', allow: '', deny: '' },
-    ...{ locked: false, filtered: false, survive: false, holdOutput: false, allowUntrusted: false },
+    ...{ locked: false, filtered: false, survive: false, holdOutput: false },
     ...{ nodeFiles: false, nodeNetwork: false },
     ...changes,
   };

@@ -248,7 +248,6 @@ export async function startHome({
       transport: { endpoints, token },
       user,
       hiddenPaths: hide,
-      exportsOnly: false,
       locks,
       barrier,
       undoDirectory,

@@ -50,8 +50,8 @@ async function startEndpoint(
   const settings = { transport: { endpoints: directory, token: key }, user: USER };
   const listen =
     name === 'krg-homefs'
-      ? encodeControl('HomefsListen', { ...settings, exportsOnly: false })
-      : encodeControl('NetproxyListen', { ...settings, filterAddresses: false });
+      ? encodeControl('HomefsListen', settings)
+      : encodeControl('NetproxyListen', settings);
   await home.request(FRAME.listen, listen, FRAME.listening);
   return home;
 }

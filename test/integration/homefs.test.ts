@@ -525,9 +525,7 @@ test('hands over the locks of a migrating process only after the server has ackn
   expect(early).toBe(0);
   const descriptor = { process: { outerPid: process.pid, startTicks: 0, uid: 0 }, fd: 1 };
   const localLocks = [{ pid: 70_001, descriptor, isFlock: true }];
-  expect(handedOver).toEqual([
-    ['locks', { to: 'homefs-locks-sbox', localLocks, servedLocks: [], isRestricted: false }],
-  ]);
+  expect(handedOver).toEqual([['locks', { to: 'homefs-locks-sbox', localLocks, servedLocks: [] }]]);
 });
 
 test('lets a blocked process be killed while the home node is unreachable, and resumes the others afterwards', async () => {

@@ -357,7 +357,6 @@ describe('the home endpoint, facing a malicious remote node,', () => {
         transport: { endpoints: shared.endpoints, token },
         user: { uid: 1234, gid: 1234 },
         sockets,
-        filterAddresses: false,
       }),
       FRAME.listening,
     );

@@ -113,7 +113,7 @@ describe('the home endpoint', () => {
     const [token, { port, endpoints }] = [randomBytes(32), await clusterPort()];
     home = await startEndpoint('home');
     const user = { uid: UID, gid: UID };
-    const settings = { transport: { endpoints, token }, user, filterAddresses: false };
+    const settings = { transport: { endpoints, token }, user };
     await home.request(FRAME.listen, encodeControl('NetproxyListen', settings), FRAME.listening);
     reconnect = async () => {
       link = new ScriptedLink(await dialEndpoint(port, 'netproxy', token));

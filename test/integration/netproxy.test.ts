@@ -38,7 +38,6 @@ beforeAll(async () => {
     encodeControl('NetproxyListen', {
       transport: { endpoints, token },
       user: { uid: UID, gid: UID },
-      filterAddresses: false,
     }),
     FRAME.listening,
   );

@@ -29,7 +29,7 @@ beforeAll(async () => {
   home = await SandboxEndpoint.start('home', 'krg-netproxy');
   const [token, { port, endpoints }] = [randomBytes(32), await clusterPort()];
   const user = { uid: UID, gid: UID };
-  const settings = { transport: { endpoints, token }, user, sockets, filterAddresses: false };
+  const settings = { transport: { endpoints, token }, user, sockets };
   await home.request(FRAME.listen, encodeControl('NetproxyListen', settings), FRAME.listening);
   node = await RawNetwork.connect(port, token);
   await request(MESSAGE.hello, 0, encodeUint64(7));

@@ -99,11 +99,7 @@ test.each([
     'sendmsg(',
   ],
   [...call('forward', { from: PROXY, to: PROXY, treePid: 1 }), 'SYS_PTRACE', 'sendmsg('],
-  [
-    ...call('locks', { from: PROXY, servedLocks: [{ pid: 1, ownerId: 1 }], isRestricted: false }),
-    'SYS_PTRACE',
-    'sendmsg(',
-  ],
+  [...call('locks', { from: PROXY, servedLocks: [{ pid: 1, ownerId: 1 }] }), 'SYS_PTRACE', 'sendmsg('],
   ['prefetch', prefetchInput, '0', `"${file}", {flags=`],
   [...call('truncate', { user, path: file, inode: 0, sizeBytes: 4 }), FILES, 'ftruncate('],
   [...call('backup', { batch, files: [{ path: file, inode: statSync(file).ino }] }), FILES, 'sendfile('],

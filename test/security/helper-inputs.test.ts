@@ -83,7 +83,7 @@ describe('missing credentials', () => {
     async function listen(uid: number, corrupt?: (payload: Buffer) => void): Promise<void> {
       const transport = { endpoints: (await clusterPort()).endpoints, token: randomBytes(32) };
       const user = { ...USER, uid };
-      const payload = encodeControl(message, { transport, user, exportsOnly: false, filterAddresses: false });
+      const payload = encodeControl(message, { transport, user });
       corrupt?.(payload);
       const home = await SandboxEndpoint.start('home', program);
       await home.request(FRAME.listen, payload, FRAME.listening).finally(() => home.end());

@@ -390,7 +390,6 @@ export class FileServers {
         ...this.listenSettings({ token, user }),
         sockets: nativeSockets.address('netproxy-sockets', id),
         fileBarrier: nativeSockets.address('homefs-barrier', id),
-        filterAddresses: false,
       }),
     });
   }
@@ -460,7 +459,6 @@ export class FileServers {
         locks,
         barrier: this.home.nativeSockets.address('homefs-barrier', id),
         hiddenPaths: hidden,
-        exportsOnly: false,
         undoDirectory: jobPid === undefined ? undefined : await this.undoLogs.reserve(record.number),
       }),
     });

@@ -113,7 +113,6 @@ export class HomeLocks {
       await this.home.files.run('locks', {
         from: this.addressOf(from.id),
         servedLocks: locks,
-        isRestricted: false,
       });
       return undefined;
     }
@@ -149,7 +148,6 @@ export class HomeLocks {
       to: this.addressOf(server.id),
       ...(from && { from: this.addressOf(from.id) }),
       ...locks,
-      isRestricted: false,
     });
   }
 

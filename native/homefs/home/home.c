@@ -58,7 +58,6 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     config = UNPACK_OR_EXIT(homefs_listen, frame);
     if (!read_user(config->user, &user)) report_fatal(failure());
     if (config->n_hidden_paths > MAX_HIDDEN) report_fatal("too many hidden paths");
-    if (config->exports_only) report_fatal("restricted file servers are not supported");
     is_configured = true;
 }
 

@@ -63,7 +63,6 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     config.user_namespace = request->user_namespace;
     config.sandbox.name = request->name;
     config.sandbox.has_network = request->has_network;
-    if (request->is_confined) report_fatal("confined sandboxes are not supported");
     config.sandbox.shared = request->shared_paths;
     config.sandbox.shared_count = request->n_shared_paths;
     config.sandbox.gpu_devices = request->gpu_devices;

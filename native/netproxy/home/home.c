@@ -248,7 +248,6 @@ static void init_home(void) {
     if (config->file_barrier != NULL) connect_file_barrier(config->file_barrier);
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
     if (!init_addresses()) report_fatal(failure());
-    if (config->filter_addresses) report_fatal("restricted network proxies are not supported");
     if (!init_port_conflicts()) report_fatal(failure());
     /* Keep CAP_NET_BIND_SERVICE for root, whose programs may listen on any port. */
     if (!switch_credentials(&user, user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0))

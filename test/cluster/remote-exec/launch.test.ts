@@ -229,6 +229,7 @@ test.each([
     "--network home requires --files home: a command that uses a node's files also uses that node's network; see krgrun --help",
   ],
   ['--best', 'missing command; see krgrun --help'],
+  ['--allow-untrusted true', 'Drop the option; to keep the command off a node, use --deny NODES'],
 ])('rejects krgrun %s', async (options, message) => {
   expect(await shell(`krgrun ${options}`)).toMatchObject({
     code: 2,

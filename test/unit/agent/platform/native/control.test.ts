@@ -3,7 +3,7 @@ import { decodeControl, encodeControl } from '../../../../../agent/platform/wire
 
 test.each([undefined, null, NaN, -1, 0.5, 2 ** 32, '1000'])('does not encode %p as a user ID', (uid) => {
   const user = { uid: uid as number, gid: 1 };
-  const listen = { transport: { token: Buffer.alloc(32) }, user, filterAddresses: true };
+  const listen = { transport: { token: Buffer.alloc(32) }, user };
   expect(() => encodeControl('NetproxyListen', listen)).toThrow('User.uid');
 });
 
@@ -13,7 +13,7 @@ test('does not decode a missing user ID as 0', () => {
 });
 
 test('rejects a string that C would truncate', () => {
-  expect(() => encodeControl('Export', { access: 'WRITABLE', path: '/home\0/job' })).toThrow('Export.path');
+  expect(() => encodeControl('SavedMemory', { pid: 1, path: '/home\0/job' })).toThrow('SavedMemory.path');
 });
 
 test('preserves a file name that is not UTF-8', () => {
