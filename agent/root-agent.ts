@@ -600,6 +600,10 @@ async function serve(
     agent.identity,
     (accept) => openClusterPort(agent, accept),
   );
+  components.agent.journal.ownerOf = (pid) => {
+    const user = components.agent.remoteTrees.findByProcess(pid)?.user;
+    return typeof user === 'object' ? user.uid : components.agent.table.byPid(pid)?.uid;
+  };
   const toolServices = localServiceFactory({
     ...services,
     liveConfig,
@@ -619,7 +623,7 @@ async function serve(
       { path: join(config.paths.run, 'run.sock'), service: runServer },
       { path: join(config.paths.run, 'view.sock'), service: clusterProcfs.server },
     ],
-    (peer) => components.callers.identify(peer),
+    components.callers,
     agent.log,
   );
   await socketListener.open();

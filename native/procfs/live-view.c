@@ -127,7 +127,7 @@ bool may_reader_access(uint32_t tid, uint32_t uid, uint32_t machine) {
     if (!may_ask || !call_agent(FRAME_VIEW_READER,
                                 CONTROL(view_reader, .tid = tid, .uid = uid, .node = machine), &reply)) {
         if (may_ask) mark_stale(now_ms());
-        return !is_private; /* without the agent, the public part of the last view remains */
+        return !is_private; /* without the agent, users still see their own public data */
     }
     ReaderVerdict *verdict = UNPACK(reader_verdict, &reply);
     *cached =

@@ -117,7 +117,11 @@ static int check_reader(const struct fuse_in_header *request, struct node node) 
     /* The kernel checks the mode only at open(2), but a lookup already reveals the size of the contents. */
     if (is_private && S_ISREG(attributes.mode) && request->uid != 0 && request->uid != attributes.uid)
         return EACCES;
-    return may_reader_access(request->pid, request->uid, is_private ? machine_of(node) : 0) ? 0 : EACCES;
+    const bool is_foreign = request->uid != 0 && request->uid != attributes.uid;
+    const uint32_t public_data = is_foreign ? OTHER_USERS_DATA : 0;
+    return may_reader_access(request->pid, request->uid, is_private ? machine_of(node) : public_data)
+               ? 0
+               : EACCES;
 }
 
 static void handle_lookup(int device, const struct fuse_in_header *request, const char *name) {

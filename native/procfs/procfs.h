@@ -200,9 +200,12 @@ const char *path_base(const struct path *path);
 /* Returns the index of the entry `name` in `directory`, or 0 if no such entry exists. */
 unsigned find_child_path(unsigned directory, const char *name);
 
+#define OTHER_USERS_DATA UINT32_MAX /* must match agent/api/procfs/server.ts */
+
 /*
  * Asks the agent whether a thread that is accessing the file system may read data about processes. A nonzero
  * `machine` asks about the data that only a process's owner may read, on that machine. The agent denies
- * confined threads.
+ * confined threads. OTHER_USERS_DATA asks about the public data of another user's process, which the option
+ * hidepid of the real /proc hides.
  */
 bool may_reader_access(uint32_t tid, uint32_t uid, uint32_t machine);

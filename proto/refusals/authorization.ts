@@ -91,6 +91,13 @@ export const AUTHORIZATION_REFUSALS = {
     summary: "The node's setting `access.users`, or `access.guests` for a guest, does not include the user.",
     remedy: 'Ask the administrator to add you to the group `krg`, or to that setting.',
   },
+  'process-hidden': {
+    kind: 'not-found',
+    message: ({ pid }: { pid: number }) =>
+      `you have no process ${pid}, and the option hidepid of this node's /proc hides other users' processes`,
+    summary: 'The process has exited, or belongs to another user while `/proc` is mounted with `hidepid`.',
+    remedy: 'List your processes with `krgps`, and your finished jobs with `krgadm history`.',
+  },
   'invalid-user-list': {
     kind: 'bad-input',
     message: ({ entry }: { entry: string }) =>

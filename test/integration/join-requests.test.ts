@@ -57,7 +57,12 @@ beforeAll(async () => {
   writeFileSync(join(directory, 'key.pem'), ca.keyPem);
   const roster = new Roster(directory, caPem);
   agent = {
-    config: { join: { announce: false }, paths: { lib: directory }, tls: { ca: join(directory, 'ca.pem') } },
+    config: {
+      access: { users: [] },
+      join: { announce: false },
+      paths: { lib: directory },
+      tls: { ca: join(directory, 'ca.pem') },
+    },
     peers: {
       self,
       name: (id: number) => `node ${id}`,

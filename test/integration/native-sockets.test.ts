@@ -102,8 +102,13 @@ sys.stdin.read()`;
 test('keeps serving one socket while a client floods another socket with connections', async () => {
   const end = (socket: Socket): void => void socket.destroy();
   const paths = ['one', 'next'].map((name) => join(scratch.path, name));
-  const endpoints = paths.map((path) => ({ path, service: { serve: end, refuse: end } }));
-  const listener = new SocketListener(nativeDirectory, endpoints, uncheckedCaller, console as never);
+  const endpoints = paths.map((path) => ({ path, service: { serve: end, refuse: end, deny: end } }));
+  const listener = new SocketListener(
+    nativeDirectory,
+    endpoints,
+    { identify: uncheckedCaller, whyNotListed: () => Promise.resolve(undefined) },
+    console as never,
+  );
   await listener.open();
   const flooder = spawn('python3', ['-c', FLOOD_SCRIPT, paths[0] ?? ''], {
     stdio: ['pipe', 'pipe', 'ignore'],
@@ -138,8 +143,13 @@ if (HAS_PASS_RIGHTS)
       const path = join(scratch.path, 'public');
       chmodSync(scratch.path, 0o755);
       const keep = (socket: Socket): void => void socket.on('error', () => undefined).resume();
-      const endpoints = [{ path, service: { serve: keep, refuse: keep } }];
-      const listener = new SocketListener(nativeDirectory, endpoints, uncheckedCaller, console as never);
+      const endpoints = [{ path, service: { serve: keep, refuse: keep, deny: keep } }];
+      const listener = new SocketListener(
+        nativeDirectory,
+        endpoints,
+        { identify: uncheckedCaller, whyNotListed: () => Promise.resolve(undefined) },
+        console as never,
+      );
       await listener.open();
       const outcome = await nextReceived(passDescriptor(path, 's.connect(address)'));
       listener.close();

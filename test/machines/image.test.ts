@@ -119,7 +119,7 @@ describeWith('the netboot image', BUILD_TOOLS, () => {
       lab.output(node, argv, CLEAN_ENVIRONMENT);
     try {
       await waitForBoot(lab, 'n1');
-      await run('n1', ['krgadm', 'init']);
+      await run('n1', ['krgadm', 'init', '--users', 'alice']);
       const allowOutput = await run('n1', ['krgadm', 'netboot', 'allow']);
       const args = `krg.at=10.77.0.1:7701 krg.authority=${/--authority (\S+)/.exec(allowOutput)?.[1] ?? ''}`;
       const joinCluster = async (): Promise<string | undefined> => {

@@ -144,7 +144,7 @@ describe('the agent', () => {
 
   beforeAll(async () => {
     lab = await startLab({ nodes: 2, bare: true });
-    await lab.output('n1', ['krgadm', 'init']);
+    await lab.output('n1', ['krgadm', 'init', '--users', '*']);
     await lab.output('n1', ['krgadm', 'token', 'create']);
   });
   afterAll(() => lab.stop());

@@ -11,6 +11,7 @@ let lab: Lab;
 beforeAll(async () => {
   lab = await startLab({ nodes: 4, bare: true });
   await lab.output('n1', ['krgadm', 'init']);
+  await lab.output('n1', ['krgadm', 'scheduler', 'automatic', 'sessions']);
 }, 120_000);
 afterAll(() => lab.stop());
 

@@ -387,6 +387,7 @@ export class FakeCluster implements ViewAgent {
       migration: null,
       pid: 0,
       id: '',
+      uid: 0,
       ...overrides,
     });
   }

@@ -35,6 +35,11 @@ export function isPrivateKind(name: string): boolean {
   return name === 'fd' || name === RESTRICTED_KIND || PRIVATE_FILES.includes(name);
 }
 
+/** Returns whether the row's process has the reader's UID. */
+export function isRowOf({ uid }: Reader, row: Buffer): boolean {
+  return row.readUInt32LE(UID_OFFSET) === uid;
+}
+
 /** Removes the private files from a row, unless the reader is root or owns the process. */
 export function redactRow({ uid, gid }: Reader, row: Buffer): Buffer {
   const isOwnerOrRoot =

@@ -10,7 +10,14 @@ import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import { ViewClocks } from './clocks';
 import { KEY_BYTES, RowDeltaDecoder } from './row-deltas';
-import { includesPrivateFiles, isPrivateKind, permittedKinds, mayReadFile, redactRow } from './access';
+import {
+  includesPrivateFiles,
+  isPrivateKind,
+  isRowOf,
+  permittedKinds,
+  mayReadFile,
+  redactRow,
+} from './access';
 import { splitRows } from './row-format';
 import { encodeView, type NodePart } from './sections';
 import type { NodeView, ViewSource } from './node-view';
@@ -63,14 +70,17 @@ export class ClusterView {
    * Returns the encoded view of the whole cluster, read after this call began. Callers that arrive while a
    * snapshot is in progress share the next snapshot, provided that they request the same kinds and may see
    * the same data.
+   *
+   * @param isOwnOnly whether to omit the processes of other users
    */
-  snapshot(requestedKinds: readonly string[], reader: Reader): Promise<Buffer> {
+  snapshot(requestedKinds: readonly string[], reader: Reader, isOwnOnly = false): Promise<Buffer> {
     const kinds = permittedKinds(reader, requestedKinds);
-    const shareKey = `${includesPrivateFiles(kinds) ? `${reader.uid}:${reader.gid}` : 'all'} ${kinds.toSorted().join(',')}`;
+    const audience = isOwnOnly || includesPrivateFiles(kinds) ? `${reader.uid}:${reader.gid}` : 'all';
+    const shareKey = `${audience} ${isOwnOnly} ${kinds.toSorted().join(',')}`;
     if (this.queuedSnapshot?.kinds === shareKey) return this.queuedSnapshot.pendingView;
     const pendingView = this.currentSnapshot.then(() => {
       this.queuedSnapshot = undefined;
-      return this.gather(kinds, reader);
+      return this.gather(kinds, reader, isOwnOnly);
     });
     this.queuedSnapshot = { kinds: shareKey, pendingView };
     // the callers get the error through pendingView
@@ -78,7 +88,7 @@ export class ClusterView {
     return pendingView;
   }
 
-  private async gather(kinds: readonly string[], reader: Reader): Promise<Buffer> {
+  private async gather(kinds: readonly string[], reader: Reader, isOwnOnly: boolean): Promise<Buffer> {
     const { nodes, self } = this.agent.peers;
     const pendingParts = new Map(
       nodes.filter(({ id }) => id !== self.id).map((node) => [node.id, this.fetchPart(node, kinds)]),
@@ -94,7 +104,8 @@ export class ClusterView {
     // Cached rows were fetched for an earlier reader, possibly root, so every reply is redacted.
     const redacted = parts.map((part) => {
       const partReader = part.isStale && reader.uid !== 0 ? NO_READER : (readers.get(part.id) ?? NO_READER);
-      return { ...part, rows: part.rows.map((row) => redactRow(partReader, row)) };
+      const rows = isOwnOnly ? part.rows.filter((row) => isRowOf(reader, row)) : part.rows;
+      return { ...part, rows: rows.map((row) => redactRow(partReader, row)) };
     });
     return encodeView(
       redacted,

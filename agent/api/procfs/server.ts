@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
 import type { ProcFileReply } from '../../../proto';
-import { formatRefusal } from '../../../proto/errors';
+import { formatRefusal, type Refusal } from '../../../proto/errors';
 import type { CallerCheck } from '../../migration/trees/caller-check';
 import {
   decodeControl,
@@ -14,10 +14,13 @@ import {
 } from '../../platform/wire/control';
 import { encodeFrame, FRAME, FrameReader, HEADER_BYTES, type Frame } from '../../platform/wire/frames';
 import type { LocalCaller } from '../../platform/native/peer-credentials';
+import { seesOnlyOwnProcesses } from '../../platform/linux/proc/hidepid';
 import { isPrivateKind } from './access';
 import type { ClusterView } from './cluster-view';
 
 const MAX_REQUEST_BYTES = 1024;
+// The `node` of a ViewReader that asks about another user's public data. Must match native/procfs/procfs.h.
+const OTHER_USERS_DATA = 0xffff_ffff;
 const { EACCES } = constants.errno;
 
 export class ViewServer {
@@ -29,6 +32,12 @@ export class ViewServer {
   /** Rejects a connection by closing it. The client sees only that no reply arrives. */
   refuse(socket: Socket): void {
     socket.destroy();
+  }
+
+  /** Tells a user who may not use krg the reason, in place of the reply to any request. */
+  deny(socket: Socket, reason: Refusal): void {
+    const payload = encodeControl('Failure', { reason: formatRefusal(reason) });
+    socket.end(encodeFrame(FRAME.viewRefused, payload)).resume();
   }
 
   /** Serves the requests on a connection until the client disconnects. */
@@ -73,18 +82,22 @@ export class ViewServer {
       };
     const mayInspect = kinds.some(isPrivateKind) && (await caller.whyDenied('inspect')) === undefined;
     const allowedKinds = kinds.filter((kind) => mayInspect || !isPrivateKind(kind));
-    return { type: FRAME.view, payload: await this.cluster.snapshot(allowedKinds, caller) };
+    const payload = await this.cluster.snapshot(allowedKinds, caller, seesOnlyOwnProcesses(caller));
+    return { type: FRAME.view, payload };
   }
 
   private async readFile({ node, ...file }: ViewFileRequest, caller: LocalCaller): Promise<ProcFileReply> {
     if ((await caller.whyDenied(isPrivateKind(file.name) ? 'inspect' : 'list')) !== undefined)
       return { error: EACCES };
-    return this.cluster.readFile(node, file, caller);
+    const reply = await this.cluster.readFile(node, file, caller);
+    const isHidden = (reply.error ?? 0) === 0 && reply.uid !== caller.uid && seesOnlyOwnProcesses(caller);
+    return isHidden ? { error: EACCES } : reply;
   }
 
   // Tells root's krg-procfs whether a thread may read the process data in /run/krg/proc.
   private async mayRead({ tid: pid, uid, node }: ViewReader, caller: LocalCaller): Promise<boolean> {
-    const access = node === 0 ? 'list' : 'inspect';
+    if (node === OTHER_USERS_DATA && seesOnlyOwnProcesses({ pid, uid })) return false;
+    const access = node === 0 || node === OTHER_USERS_DATA ? 'list' : 'inspect';
     return (
       caller.uid === 0 &&
       (await this.callers.mayRead(pid, uid, access)) &&

@@ -40,6 +40,15 @@ export class CommandServer {
     socket.end(encodeExit(1));
   }
 
+  /**
+   * Sends the command of a user who may not use krg to its own process. There, `--help` works, and any request
+   * gets the reason from the agent's gRPC socket.
+   */
+  deny(socket: Socket): void {
+    socket.write(encodeFrame(FRAME.heartbeat));
+    socket.end(encodeFrame(FRAME.runStandalone)).resume();
+  }
+
   /** Reads one command from the connection, runs the command and sends its output. */
   serve(socket: Socket, caller: LocalCaller): void {
     // The client sends its request only after the agent has shown that it is responsive.

@@ -10,8 +10,10 @@ import {
   type LocalHandlers,
   type LocalPackage,
   type RefusedCall,
+  type TaskPackage,
   type Viewer,
 } from '../../../proto';
+import { formatRefusal, type Refusal } from '../../../proto/errors';
 import type { PidHolders } from '../processes/pid-holders';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 import type { Signals } from '../processes/signals';
@@ -22,6 +24,7 @@ import type { Checkpoints } from '../../checkpoint/checkpoints';
 import type { DrainService } from '../../scheduling/drain/drain-service';
 import type { Workstation } from '../../scheduling/workstation/workstation';
 import { guardCaller } from './caller-guard';
+import { hideOtherUsers } from './hide-other-users';
 import { guardRootOnly, refusedCalls } from './local-authorization';
 import { awaitUserTurn } from '../../cluster/rpc/fair-queue';
 import { chargedUidOf } from '../../platform/linux/subordinate-ids';
@@ -40,7 +43,13 @@ import type { Restarts } from '../../checkpoint/restarts';
 import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
 import { rejectScanFailures, scanRequests } from './decode-requests';
 import type { ClusterWatch } from '../watch/cluster-watch';
-import { addServices, refuseService, unary, type ServiceBinding } from '../../cluster/rpc/handlers';
+import {
+  addServices,
+  refuseService,
+  unary,
+  type CallError,
+  type ServiceBinding,
+} from '../../cluster/rpc/handlers';
 import type { ProgressRequests } from '../processes/progress-requests';
 import { FrameFilter } from '../../cluster/rpc/frame-filter';
 
@@ -167,14 +176,17 @@ function handlers(
 /** Creates the services for one caller. `disconnected` resolves when the caller closes the connection. */
 export type ServiceFactory = (caller: Caller, disconnected: Promise<void>) => readonly ServiceBinding[];
 
-const definition = loadPackageDefinition(packageDefinition) as unknown as LocalPackage;
+const definition = loadPackageDefinition(packageDefinition) as unknown as LocalPackage & TaskPackage;
 
 /** Returns the factory for the full Local service of a root agent. */
 export function localServiceFactory(deps: LocalServiceDeps): ServiceFactory {
   return (caller, disconnected) => [
     {
       service: definition.krg.Local.service,
-      handlers: guardRootOnly(handlers(deps, caller, disconnected), caller.uid),
+      handlers: guardRootOnly(
+        hideOtherUsers(handlers(deps, caller, disconnected), () => caller, deps.requests),
+        caller.uid,
+      ),
     },
   ];
 }
@@ -228,9 +240,19 @@ export class LocalService {
 
   /** Fails every call on the connection with RESOURCE_EXHAUSTED and `message`. */
   refuse(socket: Socket, message: string): void {
-    const { service } = definition.krg.Local;
-    const handlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: message });
-    this.startServer(socket, [scanRequests({ service, handlers })], 'rejected connection');
+    this.failAllCalls(socket, { code: status.RESOURCE_EXHAUSTED, details: message });
+  }
+
+  /** Fails every call on the connection with PERMISSION_DENIED and the reason. */
+  deny(socket: Socket, reason: Refusal): void {
+    this.failAllCalls(socket, { code: status.PERMISSION_DENIED, details: formatRefusal(reason) });
+  }
+
+  private failAllCalls(socket: Socket, error: CallError): void {
+    const services = [definition.krg.Local, definition.krg.Tasks].map(({ service }) =>
+      scanRequests({ service, handlers: refuseService(service, error) }),
+    );
+    this.startServer(socket, services, 'rejected connection');
   }
 
   private startServer(socket: Socket, services: readonly ServiceBinding[], caller: string): void {

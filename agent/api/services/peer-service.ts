@@ -61,6 +61,7 @@ import type { NodeWatch } from '../watch/node-watch';
 import type { ViewSource } from '../procfs/node-view';
 import type { ProgressRequests } from '../processes/progress-requests';
 import { guardActors } from './actor-guard';
+import { hideFromRootless } from './hide-other-users';
 
 type Dependencies = Pick<
   RootAgentContext,
@@ -358,7 +359,10 @@ export async function servePeers(
     guardTaskHost(),
   ];
   const definition = loadPackageDefinition(packageDefinition) as unknown as PeerPackage & TaskPackage;
-  const handlers = withTrace(guardActors(createPeerHandlers(deps), agent), deps.agent.log);
+  const handlers = withTrace(
+    guardActors(hideFromRootless(createPeerHandlers(deps), deps), agent),
+    deps.agent.log,
+  );
   const callServer = new RpcServer(
     [
       { service: definition.krg.Peer.service, handlers },

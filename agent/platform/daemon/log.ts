@@ -14,6 +14,8 @@ export interface JournalEntry {
   readonly text: string;
   readonly migration?: LoggedMigration;
   readonly pid?: number;
+  /** The user of the process concerned, who sees the entry despite `hidepid`. */
+  readonly uid?: number;
   /** The ID of the migration attempt, from `formatMigrationId`. */
   readonly id?: string;
 }
@@ -51,6 +53,8 @@ export class Journal {
   private readonly counts = new Map<JournalEntry['kind'], number>();
   /** The number of entries ever added, including evicted entries. */
   totalWritten = 0;
+  /** Returns the user of a process. The root agent sets the function once the process table exists. */
+  ownerOf: (pid: number) => number | undefined = () => undefined;
 
   constructor(
     private readonly node: number,
@@ -65,12 +69,15 @@ export class Journal {
     const text = detachedPrefix(fullText, MAX_TEXT_LENGTH);
     const subjectFields =
       subject === undefined ? {} : { pid: subject.pid, id: formatMigrationId(subject.migrationId ?? 0) };
+    // By convention, a text about one process starts with the PID.
+    const uid = this.ownerOf(subject?.pid ?? (Number.parseInt(text) || 0));
     this.entries.push({
       timeMs: Date.now(),
       node: this.node,
       kind,
       text,
       ...subjectFields,
+      ...(uid === undefined ? {} : { uid }),
       ...(migration === undefined ? {} : { migration: boundMigration(migration) }),
     });
     this.totalWritten += 1;

@@ -16,7 +16,11 @@ const MAX_PATH_BYTES = 107; // the size of sun_path; Node.js would silently trun
  *
  * @throws if the socket cannot be created
  */
-export async function listenPrivately(path: string, service: SocketService, log: Logger): Promise<Server> {
+export async function listenPrivately(
+  path: string,
+  service: Pick<SocketService, 'serve' | 'refuse'>,
+  log: Logger,
+): Promise<Server> {
   if (Buffer.byteLength(path) > MAX_PATH_BYTES)
     throw new Error(
       `the socket path ${path} is longer than ${MAX_PATH_BYTES} bytes. Set XDG_RUNTIME_DIR to a shorter directory.`,

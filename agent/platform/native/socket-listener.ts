@@ -1,9 +1,11 @@
 // Accepts connections from local users to the agent's public sockets in /run/krg. The helper krg-listener
 // does the listening, and passes each connection to the agent with the peer's SO_PEERCRED credentials, which
-// Node.js cannot query. This module enforces the connection limit per user.
+// Node.js cannot query. This module enforces the connection limit per user, and turns away the users who may not
+// use krg before any service reads from their connections.
 import type { ChildProcess } from 'node:child_process';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
+import type { Refusal } from '../../../proto/errors';
 import { ConnectionCounter, type LocalCaller, type Peer } from './peer-credentials';
 import { captureStderr, spawn } from '../linux/child-process';
 import { holdsSocket, pinProcInode, readStartTicksOf } from '../linux/proc/process-ref';
@@ -18,6 +20,8 @@ const READY_TIMEOUT_MS = 10_000;
 
 // Time for a rejected client to receive the reason. The tools send their requests immediately.
 const REJECTED_CONNECTION_TIMEOUT_MS = 2_000;
+// Longer, because a command must reliably learn the reason, even on a busy machine.
+const DENIED_CONNECTION_TIMEOUT_MS = 10_000;
 
 /** The handler for the connections to one socket. */
 export interface SocketService {
@@ -27,12 +31,20 @@ export interface SocketService {
    * closes the socket shortly afterwards.
    */
   refuse(socket: Socket, message: string): void;
+  /** Like `refuse`, for a user who may not use krg. Must not act on any request. */
+  deny(socket: Socket, reason: Refusal): void;
 }
 
 /** A socket path and the service behind that path. */
 interface Endpoint {
   readonly path: string;
   readonly service: SocketService;
+}
+
+/** The check of local callers; see agent/migration/trees/caller-check.ts. */
+interface Callers {
+  identify(peer: Peer): LocalCaller;
+  whyNotListed(caller: LocalCaller): Promise<Refusal | undefined>;
 }
 
 /** Runs krg-listener, restarts the helper if it exits, and dispatches connections to the services. */
@@ -45,7 +57,7 @@ export class SocketListener {
   constructor(
     private readonly nativeDirectory: string,
     private readonly endpoints: readonly Endpoint[],
-    private readonly identify: (peer: Peer) => LocalCaller,
+    private readonly callers: Callers,
     log: Logger,
   ) {
     this.restarts = new HelperRestarts('krg-listener', log);
@@ -96,7 +108,7 @@ export class SocketListener {
       socket.once('close', pinProcInode(pid));
       const isCaller = socketInode === 0 || holdsSocket(pid, socketInode);
       const startTicks = isCaller ? (readStartTicksOf(pid, procInode) ?? -1) : -1;
-      return this.identify({ uid, gid, pid, startTicks, procInode });
+      return this.callers.identify({ uid, gid, pid, startTicks, procInode });
     });
     if (caller === undefined) return void socket.destroy();
     const user = { uid: caller.limitsUid };
@@ -108,7 +120,15 @@ export class SocketListener {
     else if (admission === 'reject') {
       service.refuse(socket, ConnectionCounter.limitMessage(user));
       setTimeout(() => socket.destroy(), REJECTED_CONNECTION_TIMEOUT_MS).unref();
-    } else service.serve(socket, caller);
+    } else this.serveIfListed(service, socket, caller).catch(() => socket.destroy());
+  }
+
+  private async serveIfListed(service: SocketService, socket: Socket, caller: LocalCaller): Promise<void> {
+    const reason = await this.callers.whyNotListed(caller);
+    if (socket.destroyed) return;
+    if (reason === undefined) return service.serve(socket, caller);
+    service.deny(socket, reason);
+    setTimeout(() => socket.destroy(), DENIED_CONNECTION_TIMEOUT_MS).unref();
   }
 
   /** Stops accepting connections. */

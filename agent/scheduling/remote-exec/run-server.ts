@@ -174,6 +174,11 @@ export class RunServer {
     );
   }
 
+  /** Tells a user who may not use krg the reason, in place of the reply to any request. */
+  deny(socket: Socket, reason: Refusal): void {
+    new RunClient(socket).end(answerOf(reason));
+  }
+
   /** Rejects a connection with a `krgrun-connection-limit` refusal. */
   refuse(socket: Socket, message: string): void {
     new RunClient(socket).end(answerOf(refuse('krgrun-connection-limit', { limit: message }).error, true));

@@ -81,6 +81,7 @@ export function sampleEntry(fields: Partial<LogEntry__Output> = {}): LogEntry__O
     migration: null,
     pid: 0,
     id: '',
+    uid: 0,
     ...fields,
   };
 }

@@ -56,13 +56,13 @@ function startAuthority(rosterDir = lib): { authority: Authority; roster: Roster
       return [{ id: 1, name: 'n1', address: '10.0.0.1', port: 7700 }, ...roster.nodes];
     },
   };
-  const config = { tls: { ca: join(directory, 'ca.pem') }, paths: { lib } };
+  const config = { tls: { ca: join(directory, 'ca.pem') }, paths: { lib }, access: { users: [] } };
   const gossip = { failureDetector: { statusOf: (id: number) => (offline.has(id) ? 'dead' : 'alive') } };
   const agent = { config, gossip, peers, journal: { add: () => undefined } } as unknown as RootAgentContext;
   return { authority: new Authority(agent, roster, join(directory, 'key.pem')), roster };
 }
 
-const createToken = (authority: Authority, maxUses = 0): string => {
+const createToken = (authority: Authority, maxUses = 16): string => {
   const created = authority.tokens.create(1, maxUses, now.getTime());
   return parseToken(created.ok ? created.value : '')?.id ?? '';
 };
@@ -260,9 +260,9 @@ test('admits a worker with a token for workers, and keeps that role on renewal',
   ]);
 });
 
-test('admits at most four rootless agents per token, because each uses up an ID', async () => {
+test('admits no more rootless agents than the token allows, because each uses up an ID', async () => {
   const { authority, roster } = startAuthority();
-  const created = authority.tokens.create(1, 0, now.getTime(), {
+  const created = authority.tokens.create(1, 4, now.getTime(), {
     uid: 1000,
     gid: 100,
     userName: 'alice',
