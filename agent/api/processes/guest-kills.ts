@@ -15,7 +15,6 @@ import type { GuestRecord } from '../../platform/daemon/record-store';
 import { readStat } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { chargedUidOf } from '../../platform/linux/subordinate-ids';
-import { accountOf, type Account } from '../../platform/linux/subordinate-ranges';
 import type { KillHandler, ReportedKill } from '../../platform/native/kill-relay';
 import type { Signals } from './signals';
 
@@ -25,8 +24,6 @@ const { EIO, EPERM, ESRCH } = constants.errno;
 const NOBODY_GID = 65_534; // kill(2) does not check groups
 const RETRY_DELAY_MS = 200;
 const MAX_FAILED_CALLS = 25; // a call can fail because the agent exits, or because it denies the call for good
-// A call outlasts a caller that has exited, so krg-init's limit for each tree does not bound the agent's memory.
-const MAX_CALLS_PER_USER = 2048;
 
 /** 0 or an errno value, or why the node has not answered. */
 type Outcome = number | 'unreachable' | 'failed';
@@ -59,7 +56,6 @@ export class GuestKills {
   private readonly lookupMutex = new KeyedMutex();
   /** By user and node. Each request starts a helper on the target's node. */
   private readonly requestMutex = new KeyedMutex();
-  private readonly callCounts = new Map<Account, number>();
 
   constructor(
     private readonly agent: Dependencies,
@@ -69,17 +65,11 @@ export class GuestKills {
   ) {}
 
   readonly handle: KillHandler = async (call, isAwaited) => {
-    const account = accountOf(call.uid);
-    const count = this.callCounts.get(account) ?? 0;
-    if (count >= MAX_CALLS_PER_USER) return EIO;
-    this.callCounts.set(account, count + 1);
     try {
       return await this.perform(call, isAwaited);
     } catch (error) {
       this.agent.log.warn({ pid: call.pid, error: String(error) }, "cannot perform a guest's kill");
       return EIO;
-    } finally {
-      this.callCounts.set(account, (this.callCounts.get(account) ?? 1) - 1);
     }
   };
 

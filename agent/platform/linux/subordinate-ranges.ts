@@ -47,11 +47,3 @@ export function rangesIn(file: string): readonly SubordinateRange[] {
   cache.set(file, { changedMs, ranges });
   return ranges;
 }
-
-/** A UID, or the owner of a range of subordinate UIDs. */
-export type Account = number | string;
-
-/** Returns a key that all subordinate UIDs of one user share. Needs no lookup of user names. */
-export function accountOf(uid: number): Account {
-  return rangeOf(uid, rangesIn(SUBUID))?.owner ?? uid;
-}
