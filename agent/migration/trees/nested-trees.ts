@@ -112,5 +112,5 @@ export function notifyFiltersOf(
 }
 
 function hasNotifyFilter(guest: EnclosingGuest | undefined): boolean {
-  return guest?.record.hasKillFilter === true || guest?.record.hasShimFilter === true;
+  return guest?.record.hasShimFilter === true;
 }
