@@ -13,6 +13,7 @@ import { krgdCommand } from '../cli/in-agent/krgd-command';
 import { writeLog } from './platform/daemon/log-output';
 import { agentVersion } from './platform/daemon/version';
 import { disableCoreDumps } from '../proto/core-dumps';
+import { whyUpgradeLosesProcesses } from '../proto/dependent-processes';
 import { formatRefusal, refusal } from '../proto/errors';
 import { startRootAgent } from './root-agent';
 import { LiveConfig } from './platform/config/live-config';
@@ -32,7 +33,8 @@ const MAX_REPORTED_CHARACTERS = 4000;
 
 /**
  * Starts the agent, which then runs until a signal stops it. Exits with status 1 if the agent cannot start, 2
- * if the configuration is invalid or a stored format is too new, and 3 if the node is removed from the cluster.
+ * if the configuration is invalid or the agent cannot take over from another version, and 3 if the node is removed
+ * from the cluster.
  */
 async function main(values: {
   readonly config?: string;
@@ -55,6 +57,8 @@ async function main(values: {
   const upgrade = planUpgrade(liveConfig.value, isRootless);
   if (!upgrade.ok) return fail(upgrade.error.message, 2);
   if (values.check) return void process.stdout.write(`${file} is valid\n${describeUpgrade(upgrade.value)}`);
+  const loss = isRootless ? undefined : whyUpgradeLosesProcesses(liveConfig.value.config.paths.state);
+  if (loss !== undefined) return fail(formatRefusal(loss), 2);
   const status = `${liveConfig.value.config.node.name} is ready`;
   let isServing = false;
   let hasChanged = false;

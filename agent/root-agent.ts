@@ -124,6 +124,7 @@ import { Sampler } from './scheduling/balancing/sampler';
 import { AutoMigration } from './scheduling/balancing/auto-migration';
 import { SchedulerRequests } from './scheduling/balancing/scheduler-requests';
 import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
+import { retireOtherHelpers } from './upgrade/helpers';
 import { upgradeNode } from './upgrade/upgrade';
 import { acquireInstanceLock } from './platform/daemon/instance-lock';
 import { homeUidOf } from './platform/linux/mapped-users';
@@ -195,6 +196,7 @@ async function openNode(liveConfig: LiveConfig, nativeDirectory: string) {
   // Only root can list or read the state. Users can only test whether a tree's record exists
   // (record-store.ts).
   chmodSync(config.paths.state, 0o711);
+  await retireOtherHelpers(config.paths);
   const upgradeNotes = upgradeNode(liveConfig, false);
   const member = createClusterContext(config);
   for (const note of upgradeNotes) member.journal.add('note', note);

@@ -12,6 +12,7 @@ import { NameReader, NameWriter } from './name-codec';
  * message.
  */
 const FORMAT = { longs: Number, enums: String, defaults: true, oneofs: true };
+import { callPath } from './protocol-versions';
 
 const PROCESSES_PER_BATCH = 64;
 
@@ -38,7 +39,7 @@ function defineMethod(service: Service, method: Method): MethodDefinition<object
   const request = codecOf(method.resolvedRequestType);
   const response = codecOf(method.resolvedResponseType);
   return {
-    path: `/${service.fullName.slice(1)}/${method.name}`,
+    path: callPath(service.fullName.slice(1), method.name),
     requestStream: method.requestStream === true,
     responseStream: method.responseStream === true,
     requestSerialize: request.serialize,

@@ -1,4 +1,4 @@
-// The refusals about stored formats, and about names that an upgrade has replaced. See docs/reference/formats.md.
+// The refusals about stored formats, protocol versions, and about names that an upgrade has replaced. See docs/reference/formats.md.
 import type { RefusalDefinitions } from './definition';
 
 export const UPGRADE_REFUSALS = {
@@ -15,6 +15,21 @@ export const UPGRADE_REFUSALS = {
     summary: 'The file that states the format of each store is damaged.',
     remedy:
       'Restore the file from a backup, or replace its contents with `{}` if no newer krg has run on this node.',
+  },
+  'protocol-mismatch': {
+    kind: 'failed',
+    message: ({ from, node }: { from: string; node: string }) =>
+      `${from} and ${node} exchange no work, because their versions of krg use different protocols`,
+    summary: 'Two nodes run incompatible versions of krg.',
+    remedy: 'Install the same version on both nodes.',
+  },
+  'upgrade-processes-remain': {
+    kind: 'busy',
+    message: ({ processes }: { processes: string }) =>
+      `this version of krg cannot take over processes from the previous version: ${processes}`,
+    summary: 'Processes depend on helpers of another version of krg.',
+    remedy:
+      'With the previous version installed, run `krgadm nodes drain`, and wait for the remaining processes or save them with `checkpoint --kill`. Then upgrade again.',
   },
   'config-renamed-key': {
     kind: 'bad-input',

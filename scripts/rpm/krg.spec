@@ -29,6 +29,9 @@ cp -al "%{krg_work}/tree/etc" "%{krg_work}/tree/opt" "%{krg_work}/tree/usr" "%{b
 
 # Each scriptlet translates rpm's argument, the number of installed versions, into dpkg's action. rpm has no
 # purge, so the configuration and the keys always stay.
+%pre -f %{krg_work}/preinst
+if [ "$1" = 1 ]; then set -- install; else set -- upgrade; fi
+
 %post -f %{krg_work}/postinst
 set -- configure
 

@@ -57,8 +57,8 @@ function isRefused(path, bytes) {
   const refused = [];
   for (const service of ['Peer', 'TaskHost']) {
     const methods = Object.entries(packageDefinition[`krg.${service}`]);
-    const calls = methods.map(async ([name, { requestSerialize }]) => {
-      if (await isRefused(`/krg.${service}/${name}`, requestSerialize(request))) refused.push(name);
+    const calls = methods.map(async ([name, { path, requestSerialize }]) => {
+      if (await isRefused(path, requestSerialize(request))) refused.push(name);
     });
     const forbidden = calls.filter((_, index) => !allowed.includes(methods[index][0]));
     await Promise.race([Promise.all(forbidden), delay(REFUSAL_TIMEOUT_MS)]);

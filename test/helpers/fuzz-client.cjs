@@ -228,7 +228,7 @@ async function fuzzRpcs(address, number, offset) {
       const bytes = messages.map(([message, mutation]) =>
         corrupt(packageDefinition[`krg.${service}`][name].requestSerialize(message), mutation),
       );
-      await sendCall(session, `/krg.${service}/${name}`, bytes);
+      await sendCall(session, packageDefinition[`krg.${service}`][name].path, bytes);
       increment('messages');
     }
   };

@@ -4,6 +4,7 @@
 import { status } from '@grpc/grpc-js';
 import { createAuthority, issueNodeCertificate } from '../../agent/cluster/rpc/certificates';
 import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
+import { callPath } from '../../proto/protocol-versions';
 import { eventually } from '../helpers/eventually';
 import { callUnary, methodsOf, openSession, serveStubAgent } from '../helpers/peer-server';
 import { freePort } from '../helpers/free-port';
@@ -31,7 +32,11 @@ test("takes no manifest from a node for another node's migration that starts whi
   const server = await serveStubAgent(port, await tlsOf(1), parts, () => undefined);
   const session = openSession(port, await tlsOf(2));
   const call = (method: string, request: object): ReturnType<typeof callUnary> =>
-    callUnary(session, `/krg.Peer/${method}`, methodsOf('Peer')[method]?.requestSerialize(request) as Buffer);
+    callUnary(
+      session,
+      callPath('krg.Peer', method),
+      methodsOf('Peer')[method]?.requestSerialize(request) as Buffer,
+    );
   try {
     const [, forged] = await Promise.all([call('Log', {}), call('FinishTransfer', { pid: PID })]);
     expect(arrived).not.toHaveBeenCalled();
@@ -55,7 +60,7 @@ test('runs only a few scans of a node at once, and drops the canceled ones that 
   );
   const [first, second] = [openSession(port, await tlsOf(2)), openSession(port, await tlsOf(2))];
   const call = (session: typeof first, method: string): Promise<unknown> =>
-    callUnary(session, `/krg.Peer/${method}`, Buffer.alloc(0)).catch(() => undefined);
+    callUnary(session, callPath('krg.Peer', method), Buffer.alloc(0)).catch(() => undefined);
   try {
     for (let count = 0; count < 20; count++) void call(first, 'ListProcesses');
     await call(first, 'Log'); // handled after the listings

@@ -8,6 +8,7 @@ import { unaryFrom } from '../../cluster/rpc/handlers';
 import { isFullNode, type ClusterNode } from '../../cluster/rpc/member-names';
 import { clientContext } from '../../cluster/rpc/peer-client';
 import { isCertificateOf, probe } from '../../cluster/rpc/probe';
+import { NODE_PROTOCOL } from '../../../proto/protocol-versions';
 import { agentVersion } from '../../platform/daemon/version';
 import { readAccounts } from './accounts';
 import { verifiedCertificateOf } from '../../cluster/rpc/peer-certificates';
@@ -37,6 +38,13 @@ export function diagnoseHandler({ identity, peers }: Dependencies): handleUnaryC
     pending.set(node.id, result);
     const returnFailure = await result;
     const accounts = isFullNode(caller) && peers.self.owner === undefined ? readAccounts() : {};
-    return { version, receivedMs, returnFailure, ...accounts, repliedMs: Date.now() };
+    return {
+      version,
+      protocol: NODE_PROTOCOL,
+      receivedMs,
+      returnFailure,
+      ...accounts,
+      repliedMs: Date.now(),
+    };
   });
 }

@@ -94,6 +94,8 @@ export interface MachineFacts extends DoctorRequest {
 /** The validated reply of another node. */
 export interface PeerAnswer extends Accounts {
   readonly version: string;
+  /** The node's `NODE_PROTOCOL`. */
+  readonly protocol: number;
   /** The node's clock minus this machine's clock. The true value is within `uncertaintyMs`. */
   readonly skewMs: number;
   readonly uncertaintyMs: number;

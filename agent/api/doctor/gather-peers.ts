@@ -123,12 +123,13 @@ function decodeAnswer(frame: Buffer, sentMs: number, returnedMs: number): PeerAn
   const bytes = frame.subarray(GRPC_HEADER_BYTES);
   const decoded = decodeMessage(DIAGNOSE_PATH, 'response', bytes, 'other');
   if ('problem' in decoded) return 'invalid-answer';
-  const { version, receivedMs, repliedMs, returnFailure, users, groups } =
+  const { version, protocol, receivedMs, repliedMs, returnFailure, users, groups } =
     decoded.message as Diagnosis__Output;
   if (version === '' || repliedMs < receivedMs) return 'invalid-answer';
   const cause = isConnectionFailure(returnFailure) ? returnFailure : 'other';
   return {
     version,
+    protocol: Math.max(protocol, 1), // krg 0.1.0 states none
     skewMs: (receivedMs - sentMs + (repliedMs - returnedMs)) / 2,
     uncertaintyMs: Math.max(0, returnedMs - sentMs - (repliedMs - receivedMs)) / 2,
     returnFailure: returnFailure === '' ? undefined : cause,

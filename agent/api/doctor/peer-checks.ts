@@ -1,5 +1,6 @@
 // The checks of `krgadm doctor` that compare this machine with the other nodes. Pure functions of the
 // facts. Nodes with the same problem share one finding, so that the output stays short in a large cluster.
+import { NODE_PROTOCOL } from '../../../proto/protocol-versions';
 import { formatAge, formatUtc } from '../../../cli/format/time';
 import {
   CONNECTION_FAILURES,
@@ -186,15 +187,20 @@ export const checkClocks: Check = (facts) =>
 export const checkVersions: Check = (facts) =>
   checkAnswers(
     facts,
-    ({ version }) =>
-      version === facts.version
+    ({ version, protocol }) => {
+      const difference = `krg is ${facts.version} here and ${version} on ${NODES}`;
+      const fix = 'Install the same version on all nodes and restart their agents';
+      if (protocol !== NODE_PROTOCOL)
+        return [
+          failed(
+            `${difference}, so these nodes exchange no work (protocols ${NODE_PROTOCOL} and ${protocol})`,
+            `${fix}.`,
+          ),
+        ];
+      return version === facts.version
         ? []
-        : [
-            warning(
-              `krg is ${facts.version} here and ${version} on ${NODES}`,
-              'Install the same version on all nodes and restart their agents, for example with `krgadm cluster upgrade`.',
-            ),
-          ],
+        : [warning(difference, `${fix}, for example with \`krgadm cluster upgrade\`.`)];
+    },
     (nodes) => `krg ${facts.version} here and on ${nodes}`,
   );
 

@@ -27,9 +27,10 @@ import {
 } from '../../../proto';
 import { CALL_LIMITS, type CallLimits, type MessageLimits } from '../../../proto/call-limits';
 import { printable } from '../../../proto/printable';
+import { NODE_PROTOCOL, unversionedPath } from '../../../proto/protocol-versions';
 import { sanitizeMessage, validateMessage } from '../../../proto/validate';
 import { scanMessage } from '../../../proto/wire-scan';
-import { addServices, type CallError, type ServiceBinding } from './handlers';
+import { addServices, refuseService, type CallError, type ServiceBinding } from './handlers';
 import { withScanQueue } from './scan-queue';
 
 /** Applies to a call whose caller has set no deadline, unless the call is open-ended. */
@@ -86,7 +87,7 @@ function buildSchema(service: string, method: string, limits: CallLimits): CallS
 }
 
 function schemaOf(path: string): CallSchema {
-  const schema = schemas.get(path);
+  const schema = schemas.get(unversionedPath(path));
   if (schema === undefined) throw new Error(`proto/call-limits.ts has no limits for ${path}`);
   return schema;
 }
@@ -130,14 +131,34 @@ function withoutDecoders(service: ServiceDefinition): ServiceDefinition {
   );
 }
 
+// A later version recognizes an unknown path by itself (see `callRefusal`), but krg 0.1.0 only shows this text.
+const PROTOCOL_1_ERROR: CallError = {
+  code: status.FAILED_PRECONDITION,
+  details: `that node has a newer krg with protocol ${NODE_PROTOCOL}, and exchanges no work with this node until this node is upgraded`,
+};
+
+// Returns the calls that exchange work, under the paths that they have in protocol 1.
+function protocol1Calls(service: ServiceDefinition): ServiceDefinition {
+  return Object.fromEntries(
+    Object.entries(withoutDecoders(service))
+      .filter(([, { path }]) => path !== unversionedPath(path))
+      .map(([name, method]) => [name, { ...method, path: unversionedPath(method.path) }]),
+  );
+}
+
 /** Creates a server for calls from other agents. `options.interceptors` see only messages that have passed the gate. */
 export function createGatedServer(
   bindings: readonly ServiceBinding[],
   senderOf: (call: Pick<ServerInterceptingCall, 'getPeer'>) => Sender,
   options: ServerOptions,
 ): Server {
+  const outdated = bindings.map(({ service }) => protocol1Calls(service));
+  const outdatedPaths = new Set(
+    outdated.flatMap((service) => Object.values(service).map(({ path }) => path)),
+  );
   const gate: ServerInterceptor = ({ path }, call) => {
     const listener = new ServerListenerBuilder().withOnReceiveMessage((bytes: Buffer, pass) => {
+      if (outdatedPaths.has(path)) return call.sendStatus(PROTOCOL_1_ERROR);
       const decoded = decodeMessage(path, 'request', bytes, senderOf(call));
       if ('message' in decoded) return pass(decoded.message);
       call.sendStatus({
@@ -156,11 +177,15 @@ export function createGatedServer(
       handlers: Object.fromEntries(
         Object.entries(handlers).map(([name, handle]) => [
           name,
-          schemas.get(service[name]?.path ?? '')?.isScan === true ? withScanQueue(handle) : handle,
+          schemas.get(unversionedPath(service[name]?.path ?? ''))?.isScan === true
+            ? withScanQueue(handle)
+            : handle,
         ]),
       ),
     })),
   );
+  for (const service of outdated.filter((calls) => Object.keys(calls).length > 0))
+    server.addService(service, refuseService(service, PROTOCOL_1_ERROR));
   return server;
 }
 

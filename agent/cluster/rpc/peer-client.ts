@@ -24,6 +24,7 @@ import {
 } from '../../../proto';
 import { classifyConnectionError, CONNECTION_FAILURES } from '../../../proto/connection-failure';
 import { decodeRefusal, formatRefusal, refusal, refused } from '../../../proto/errors';
+import { unversionedPath } from '../../../proto/protocol-versions';
 import { createGatedClient, type Sender } from './gate';
 import type { MethodsOf } from './handlers';
 import { memberOf, whyRetiredName, type NamedMember } from './member-names';
@@ -162,6 +163,9 @@ export function callRefusal(error: ServiceError | null, route: Route, timeoutMs:
     return refusal('peer-timeout', { ...route, seconds: Math.round(timeoutMs / 100) / 10 });
   if (isLate || error?.code === status.UNAVAILABLE)
     return refusal('peer-unreachable', { ...route, cause: CONNECTION_FAILURES[failure] });
+  // grpc-js names the path only if the server does not know the path. See `callPath`.
+  if (error?.code === status.UNIMPLEMENTED && unversionedPath(details) !== details)
+    return refusal('protocol-mismatch', route);
   return refusal('peer-call-failed', { node: route.node, error: details });
 }
 

@@ -150,6 +150,12 @@ function readPid(file: string): number {
   return attempt(() => Number(readFileSync(file, 'latin1'))) ?? 0; // 0: not written yet
 }
 
+/** Returns the krg-init that an earlier agent has started, if that process still runs. */
+export function findGuestInit(runDirectory: string): StartedProcess | undefined {
+  const [init] = identifyProcesses([readPid(join(runDirectory, 'guest.pid'))].filter((pid) => pid > 0));
+  return init !== undefined && isGuestInit(init.outerPid) ? init : undefined;
+}
+
 /** Returns the command prefix that enters the PID and mount namespaces of one of root's processes. */
 export function enterNamespacesOf(nativeDirectory: string, process: StartedProcess): string[] {
   return [join(nativeDirectory, 'krg-nsenter'), `${process.outerPid}${refSuffix({ ...process, uid: 0 })}`];

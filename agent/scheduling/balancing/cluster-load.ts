@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import type { LoadWindow__Output, NodeFacts__Output, NodeStatus } from '../../../proto';
 import { NO_RESOURCES, type NodeResources } from '../../../proto/node-resources';
+import { hasOtherProtocol, NODE_PROTOCOL } from '../../../proto/protocol-versions';
 import type { LoadUpdates, WireEntry } from '../../../scheduler/load-exchange/types';
 import type { NodeSample } from '../../../scheduler/load/samples';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
@@ -101,6 +102,7 @@ export class ClusterLoad {
       memTotalMib: Math.floor(sample.totalMemoryBytes / MIB),
       bootId,
       agentVersion: version,
+      protocol: NODE_PROTOCOL,
       cpuFeatures: localCpuFeatures(),
       mac,
       labels: agent.config.resources.labels,
@@ -157,7 +159,13 @@ export class ClusterLoad {
       const latest = this.reports.factsOf(node);
       if (latest !== undefined && !peers.isRootless(node)) this.resources.set(node, latest);
     }
-    return entries;
+    // The scheduler never learns of a node with which it cannot exchange work.
+    return entries.filter(({ nodeId }) => !this.isIncompatible(nodeId));
+  }
+
+  private isIncompatible(id: number): boolean {
+    const facts = this.reports.factsOf(id);
+    return facts !== undefined && hasOtherProtocol(facts);
   }
 
   /** Returns one status per member. A member that has not reported yet has no load fields. */
@@ -215,7 +223,8 @@ export class ClusterLoad {
     const { peers, gossip } = this.agent;
     const status = id === peers.self.id ? 'alive' : (gossip.failureDetector.statusOf(id) ?? 'alive');
     if (status !== 'alive') return status;
-    return hasReported && peers.isDialable(id) ? 'online' : 'unreachable';
+    if (!hasReported || !peers.isDialable(id)) return 'unreachable';
+    return this.isIncompatible(id) ? 'incompatible' : 'online';
   }
 }
 

@@ -17,6 +17,7 @@ import {
   type InstallInputs,
 } from './install-plan';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { describeDependents, whyUpgradeLosesProcesses } from '../../../proto/dependent-processes';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { NO_INSPECTOR_FLAG } from '../../../proto/inspector-signal';
 
@@ -43,18 +44,6 @@ const PRESERVED_DIRS = ['/etc/krg', '/var/lib/krg'];
 const JOBS = '/var/lib/krg/jobs';
 const GHOSTS = '/var/lib/krg-deleted'; // see agent/platform/criu/ghost-directory.ts
 const RUN = '/run/krg';
-/**
- * The subdirectories of /run/krg/state whose records belong to process trees that still depend on this node's
- * agent, each with a description for the error message.
- */
-const STATE_DIRS = [
-  ['homes', 'runs on another node'],
-  ['guests', 'is a guest'],
-  ['frozen', 'is migrating'],
-  ['following', 'still has memory on this node'],
-  ['waiting', 'is migrating'],
-] as const;
-const RETURNED_HOME = 'has returned home and needs krg until it exits';
 
 /**
  * Installs krg. On failure, returns a nonzero exit status and does not undo the completed steps.
@@ -73,6 +62,8 @@ export async function install(options: InstallOptions, terminal: Terminal): Prom
 async function installUnder(root: string, options: InstallOptions, terminal: Terminal): Promise<number> {
   if (root === '/' && process.geteuid?.() !== 0)
     return reportRefusal(refusal('install-needs-root'), terminal);
+  const obstacle = whyUpgradeLosesProcesses(underRoot(root, `${RUN}/state`));
+  if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
   const previous = readManifest(root);
   if (!previous.ok) return reportRefusal(previous.error, terminal);
   const { files = [], folders = [] } = previous.value ?? {};
@@ -177,16 +168,9 @@ async function prepareRemoval(terminal: Terminal): Promise<number> {
 }
 
 async function findUninstallObstacle(root: string): Promise<Refusal | undefined> {
-  const dependents = new Map<string, string>();
-  for (const [folder, description] of STATE_DIRS)
-    for (const program of listPrograms(underRoot(root, `${RUN}/state/${folder}`))) {
-      const isBack = folder === 'guests' && dependents.has(program);
-      if (isBack || !dependents.has(program)) dependents.set(program, isBack ? RETURNED_HOME : description);
-    }
-  if (dependents.size > 0)
-    return refusal('uninstall-processes-remain', {
-      processes: [...dependents].map((parts) => parts.join(' ')).join(', '),
-    });
+  const dependents = describeDependents(underRoot(root, `${RUN}/state`));
+  if (dependents.length > 0)
+    return refusal('uninstall-processes-remain', { processes: dependents.join(', ') });
   const isRunning = root === '/' && !hasSystemd() && (await isServing());
   return isRunning ? refusal('uninstall-agent-running') : undefined;
 }
@@ -318,15 +302,4 @@ function runIgnoringErrors(command: string, args: readonly string[]): void {
 
 async function isServing(): Promise<boolean> {
   return (await withAgent((agent) => agent.nodes())).ok;
-}
-
-// Returns `PID (command name)` for each state record in a directory.
-function listPrograms(folder: string): string[] {
-  if (!existsSync(folder)) return [];
-  return readdirSync(folder)
-    .filter((name) => name.endsWith('.json'))
-    .map((name) => {
-      const [, comm] = /"comm":\s*"([^"\\]+)"/.exec(readFileSync(join(folder, name), 'utf8')) ?? [];
-      return `${name.replace(/\..*$/, '')}${comm === undefined ? '' : ` (${comm})`}`;
-    });
 }

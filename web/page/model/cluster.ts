@@ -160,6 +160,7 @@ export interface Health {
 export function healthOf({ state, admission, silentS }: NodeRow): Health {
   if (state === 'dead' || state === 'left') return { className: 'gone', label: state };
   if (state === 'unreachable') return { className: 'gone', label: 'unreachable' };
+  if (state === 'incompatible') return { className: 'closed', label: state };
   if (state === 'suspect') return { className: 'suspect', label: `no reply ${silentS} s` };
   if (admission === 'draining') return { className: 'draining', label: 'draining' };
   if (['blocked', 'no-criu', 'in-use', 'reclaimed'].includes(admission))

@@ -67,6 +67,7 @@ function windowOf(sent: readonly WireEntry[]): LoadWindow {
         memTotalMib: 16_384,
         bootId: encodeBootId(BOOT_ID),
         agentVersion: '1.2.3',
+        protocol: 0,
         mac: Buffer.of(2, 0, 0, 0, 0, 1),
         cpuFeatures: [],
         labels: [],

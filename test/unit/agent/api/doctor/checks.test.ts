@@ -1,5 +1,6 @@
 // Tests the checks of `krgadm doctor` with facts that a lab cannot produce, such as an old kernel or hundreds
 // of nodes. test/cluster/membership/doctor.test.ts covers the gathering of real facts.
+import { NODE_PROTOCOL } from '../../../../../proto/protocol-versions';
 import { runChecks } from '../../../../../agent/api/doctor/checks';
 import type { Facts, PeerAnswer, PeerFacts } from '../../../../../agent/api/doctor/facts';
 import { findIncompatibility } from '../../../../../agent/cluster/membership/join-diagnosis';
@@ -16,7 +17,13 @@ const valid = (days: number): { fromMs: number; toMs: number } => ({
 const peer = (id: number, answer: Partial<PeerAnswer> = {}): PeerFacts => ({
   ...{ name: `n${id}`, address: `10.0.0.${id}`, port: 7700, certificate: valid(300) },
   answer: {
-    ...{ version: HEALTHY.version, skewMs: 0, uncertaintyMs: 1, returnFailure: undefined },
+    ...{
+      version: HEALTHY.version,
+      protocol: NODE_PROTOCOL,
+      skewMs: 0,
+      uncertaintyMs: 1,
+      returnFailure: undefined,
+    },
     ...{ users: [], groups: [], ...answer },
   },
 });

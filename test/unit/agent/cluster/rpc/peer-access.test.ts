@@ -27,6 +27,7 @@ import { RelaySocket } from '../../../../../agent/cluster/rpc/relay-socket';
 import type { NamedMember } from '../../../../../agent/cluster/rpc/member-names';
 import { signRemoval } from '../../../../../agent/cluster/rpc/roster-entries';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
+import { callPath } from '../../../../../proto/protocol-versions';
 import { FRAME, readRefused } from '../../../../../agent/platform/wire/frames';
 import { alias } from '../../../../../proto/pid';
 import {
@@ -205,7 +206,7 @@ async function callEveryMethod(
     async ([name, { requestSerialize }]) =>
       [
         name,
-        (await callUnary(session, `/krg.${service}/${name}`, requestSerialize(request))).status,
+        (await callUnary(session, callPath(`krg.${service}`, name), requestSerialize(request))).status,
       ] as const,
   );
   const statuses = Object.fromEntries(await Promise.all(answers));
@@ -323,7 +324,7 @@ test('lets a worker act for users and for its guests, but neither as root nor as
     expect(denied).not.toContain(method);
   const session = openSession(port, worker);
   const isAccepted = async (name: string, request: object): Promise<boolean> =>
-    (await callUnary(session, `/krg.Peer/${name}`, methodsOf('Peer')[name]!.requestSerialize(request)))
+    (await callUnary(session, callPath('krg.Peer', name), methodsOf('Peer')[name]!.requestSerialize(request)))
       .status !== PERMISSION_DENIED;
   const [root, alice] = [{ actor: { uid: 0 } }, { actor: { uid: ALICE.uid, userName: ALICE.userName } }];
   expect({
