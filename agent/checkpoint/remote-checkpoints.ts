@@ -353,7 +353,7 @@ async function buildManifest(
   node: string,
   userName: string | undefined,
 ): Promise<Manifest> {
-  const { processes, channels, sockets, user, terminals, clocks, criuVersion } = description;
+  const { processes, user, terminals, clocks } = description;
   const { isRoot, hardLimits, scheduling } = description;
   const [root] = processes;
   if (root === undefined) throw new Error('the checkpoint contains no process');
@@ -372,9 +372,20 @@ async function buildManifest(
     ...{ user, isRoot, hardLimits, scheduling },
     ledTerminal: (terminals?.sessionLeaders.length ?? 0) > 0,
     clocks: clocks ?? NO_CLOCKS,
-    criuVersion,
     members: processes.map((treeProcess) => treeProcess.pid),
     capabilities: nameForRestart(processes),
+    ...restartFieldsOf(description),
+  };
+}
+
+/** Returns the fields of a manifest that only a restart on the home node reads. */
+export function restartFieldsOf({
+  channels,
+  criuVersion,
+  sockets,
+}: TreeDescription__Output): Pick<Manifest, 'channels' | 'criuVersion' | 'lost'> {
+  return {
+    criuVersion,
     lost: sockets
       .filter(({ state }) => state === 'lost')
       .map((socket) => ({ pid: socket.pid, fd: socket.fd })),

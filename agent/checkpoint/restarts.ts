@@ -72,6 +72,7 @@ import { anyUserRef, hasPid } from '../platform/linux/proc/process-ref';
 import { whyAccountRefused } from '../platform/native/account-check';
 import { whyOtherAccount } from '../platform/linux/user-names';
 import { toRefusalMessage } from '../cluster/rpc/peer-client';
+import { completeManifest, RestartConfirmations } from './tainted-checkpoints';
 
 const CALLER_FD = 3; // the descriptor of the connection to the user's process
 // Channel N is passed to CRIU as descriptor FIRST_DESCRIPTOR + N, above CRIU's own descriptors.
@@ -104,6 +105,10 @@ export class Restarts {
    * belongs to a job that awaits a restart. Set by `Jobs`.
    */
   restoreMarkOf: (checkpoint: StoredCheckpoint) => string | undefined = () => undefined;
+  readonly confirmations = new RestartConfirmations();
+  /** Answers a request for a job that awaits a confirmation, or resolves with undefined. Set by `Jobs`. */
+  confirmJob: (request: RestartRequest__Output, uid: number) => Promise<RestartReply | undefined> = () =>
+    Promise.resolve(undefined);
 
   constructor(
     private readonly agent: Pick<
@@ -167,8 +172,13 @@ export class Restarts {
    */
   async plan(request: RestartRequest__Output, caller: Pick<Caller, 'uid' | 'pid'>): Promise<RestartReply> {
     const { uid } = caller;
+    const jobReply = await this.confirmJob(request, uid);
+    if (jobReply !== undefined) return jobReply;
     const found = await this.find(request, uid);
     if (!found.ok) return { refusal: toRefusalMessage(found.error) };
+    this.confirmations.set(found.value, request.isConfirmed === true);
+    const unconfirmed = this.confirmations.whyUnconfirmed(found.value);
+    if (unconfirmed !== undefined) return { refusal: toRefusalMessage(unconfirmed) };
     const { pid, version } = found.value.manifest;
     if (uid !== 0) return { arguments: ['ask', String(pid), String(version)] };
     const prepared = await this.prepare({
@@ -261,12 +271,13 @@ export class Restarts {
    * @param scope 'parents' if the caller will recreate missing files, and then call `checkPathOwners` itself
    */
   async prepare(
-    { manifest, directory }: StoredCheckpoint,
+    stored: StoredCheckpoint,
     recordParent?: string,
     scope: 'all' | 'parents' = 'all',
   ): Promise<Result<PreparedRestart>> {
-    const { pid, comm, taintedBy } = manifest;
-    if (taintedBy !== undefined) return refuse('restart-tainted', { pid, comm, node: taintedBy });
+    const unconfirmed = this.confirmations.whyUnconfirmed(stored);
+    if (unconfirmed !== undefined) return { ok: false, error: unconfirmed };
+    const [manifest, { directory }] = [completeManifest(stored), stored];
     const obstacle = await this.findObstacle({ manifest, directory });
     if (obstacle !== undefined) return { ok: false, error: obstacle };
     const damaged = await findDamaged(directory);

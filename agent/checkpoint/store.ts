@@ -371,7 +371,7 @@ export async function unsharedBytes(directory: string): Promise<number> {
   return bytes;
 }
 
-// Keeps no list, because the layers of an untrusted node's checkpoint can have 100,000 files.
+// Keeps no list, because the layers of a checkpoint can have 100,000 files.
 async function* statFilesIn(directory: string): AsyncGenerator<Stats> {
   try {
     for await (const path of eachPathBelow(directory)) {

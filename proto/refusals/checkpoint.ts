@@ -133,15 +133,6 @@ export const CHECKPOINT_REFUSALS = {
       "A lost job cannot restart under its parent, and is root's, was killed, has lost its cgroup or runs again.",
     remedy: "Check the job's files, and restart the job as root with `restart`.",
   },
-  'job-tainted': {
-    kind: 'not-permitted',
-    message: ({ node }: { node: string; directory: string }) =>
-      `the job ran on the untrusted node ${node} after its checkpoint, and would use the files that the node has changed without a sandbox`,
-    advice: ({ directory }: { directory: string }) =>
-      `Check the job's files first. To restart the job anyway, run \`restart ${directory}\` as root.`,
-    summary: 'A job that has run on an untrusted node is not restarted automatically after a reboot.',
-    remedy: "Check the job's files, and restart the job as root with `restart`.",
-  },
   'job-files-not-rolled-back': {
     kind: 'cannot-move',
     message: ({ obstacle }: { pid: number; obstacle: string }) =>
@@ -209,9 +200,12 @@ export const CHECKPOINT_REFUSALS = {
   'restart-tainted': {
     kind: 'not-permitted',
     message: ({ pid, comm, node }: { pid: number; comm: string; node: string }) =>
-      `${pid} (${comm}) had run on the untrusted node ${node} before the checkpoint, and a restart would release the program from its sandbox`,
-    summary: 'A checkpoint of a tainted tree restarts only by failover, which keeps the sandbox.',
-    remedy: 'Restart an earlier version, or start the program again.',
+      `${pid} (${comm}) ran on the untrusted node ${node} under krg 0.1. That node may have changed the program and its files, and a restart gives the program its user's full access`,
+    advice: ({ pid }: { pid: number }) =>
+      `If you trust that node's operator, confirm the restart, as with \`restart --confirm ${pid}\`. Otherwise check the files, and start the program again.`,
+    summary:
+      'A checkpoint or job that ran on an untrusted node of krg 0.1 restarts only after a confirmation.',
+    remedy: 'Run `restart` on a terminal or with `--confirm`, or start the program again.',
   },
   'path-taken-over': {
     kind: 'failed',

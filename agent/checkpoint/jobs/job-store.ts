@@ -27,7 +27,6 @@ import type { AppendedFile } from './appended-files';
 import { removeTree } from '../../platform/daemon/private-directory';
 
 const RECORD_FILE = 'job.json';
-const TAINT_FILE = 'taint.json';
 const LOSS_FILE = 'lost.json';
 const APPENDED_FILE_PATTERN = /^appended-(\d+)\.json$/;
 const VERSION_PATTERN = /^\.?v(\d+)/; // includes a checkpoint that is being written
@@ -59,12 +58,6 @@ export interface JobRecord {
   readonly cgroup?: string | undefined;
   /** A moving average of the downtime that one checkpoint causes. */
   readonly costMs: number;
-}
-
-/** A mark of krg 0.1: a process ran on the untrusted `node` after the job's checkpoints up to `version` were taken. */
-interface TaintRecord {
-  readonly node: string;
-  readonly version: number;
 }
 
 /** States that krg lost a job on `node`, and could not restart the job under its original parent. */
@@ -131,18 +124,6 @@ export class JobStore {
 
   private checkpointNames(record: JobRecord): string[] {
     return attempt(() => readdirSync(join(this.directoryOf(record), String(record.pid)))) ?? [];
-  }
-
-  /**
-   * Returns the name of the untrusted node on which one of a job's processes has run since the checkpoint
-   * `version`, or undefined.
-   *
-   * @throws if the mark is unreadable
-   */
-  taintSince(record: Pick<JobRecord, 'id'>, version: number): string | undefined {
-    const file = join(this.directoryOf(record), TAINT_FILE);
-    const mark = existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as TaintRecord) : undefined;
-    return mark !== undefined && version <= mark.version ? mark.node : undefined;
   }
 
   /**

@@ -14,6 +14,8 @@ import type {
   Job as ShownJob,
   JobList,
   KeepFilesReply,
+  RestartReply,
+  RestartRequest__Output,
   Result,
 } from '../../../proto';
 import { formatRefusal, refusal, refuse, RefusalError, type Refusal } from '../../../proto/errors';
@@ -132,7 +134,7 @@ interface Job {
 
 interface JobsDeps {
   readonly checkpoints: Pick<Checkpoints, 'checkpointAtHome'>;
-  readonly restarts: Pick<Restarts, 'prepare' | 'restoreMarkOf'>;
+  readonly restarts: Pick<Restarts, 'confirmations' | 'confirmJob' | 'prepare' | 'restoreMarkOf'>;
   readonly frozenTrees: Pick<FrozenTrees, 'containsProcess' | 'isInFreezer'>;
   readonly capabilities: CapabilityStore;
   readonly treeInspector: TreeInspector;
@@ -229,6 +231,7 @@ export class Jobs {
     );
     this.killDetector = new HomeKillDetector(agent);
     deps.restarts.restoreMarkOf = (checkpoint) => this.restoreMarkOf(checkpoint);
+    deps.restarts.confirmJob = (request, uid) => this.confirmRestart(request, uid);
     agent.remoteTrees.requestCheckpoint = (pid) => this.checkpointSoon(pid);
     agent.fileServers.onUndoLogFull = (pid) => {
       const job = this.jobOfTree(pid);
@@ -480,6 +483,29 @@ export class Jobs {
     if (tree === undefined) Object.assign(job, { keepsFiles: true, plan: { dueMs: 0, failures: 0 } });
     else tree.keepsFiles = true;
     return {};
+  }
+
+  // Serves `restart PID` for a waiting job with tainted checkpoints. A confirmed job restarts like any other job.
+  private async confirmRestart(
+    { pid, version, directory, isConfirmed }: RestartRequest__Output,
+    uid: number,
+  ): Promise<RestartReply | undefined> {
+    if (version !== 0 || directory !== '') return undefined;
+    const { confirmations } = this.deps.restarts;
+    for (const job of this.jobs.allWithPid(pid).filter(awaitsRestart)) {
+      const checkpoints = await this.store.listCheckpoints(job.record);
+      const newest = checkpoints.at(-1);
+      if (newest === undefined || (uid !== 0 && uid !== newest.manifest.uid)) continue;
+      const unconfirmed = confirmations.whyUnconfirmed(newest);
+      if (unconfirmed === undefined) continue;
+      if (isConfirmed !== true) return { refusal: unconfirmed };
+      for (const checkpoint of checkpoints) confirmations.set(checkpoint, true);
+      // A checkpoint from an untrusted node has no copies of the job's files, and no list of the appended files.
+      job.keepsFiles ||= newest.manifest.taintedBy !== undefined;
+      job.plan = { dueMs: 0, failures: 0 };
+      return {};
+    }
+    return undefined;
   }
 
   // Returns the job's remote tree if the tree cannot restart after the failure of its node.
@@ -817,8 +843,8 @@ export class Jobs {
     files: Omit<JobFiles, 'appended'>,
   ): Promise<Result<string>> {
     const { version } = checkpoint.manifest;
-    const node = this.store.taintSince(record, version);
-    if (node !== undefined) return refuse('job-tainted', { node, directory: checkpoint.directory });
+    const unconfirmed = this.deps.restarts.confirmations.whyUnconfirmed(checkpoint);
+    if (unconfirmed !== undefined) return { ok: false, error: unconfirmed };
     const reading = this.store.readAppended(record, version);
     const appended = files.keepsFiles === true ? ((await reading.catch(() => null)) ?? []) : await reading;
     if (appended === null)

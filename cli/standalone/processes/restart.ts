@@ -4,15 +4,23 @@
 import { join, resolve } from 'node:path';
 import { Option } from 'commander';
 import type { RestartRequest } from '../../../proto';
-import { ok, refuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Refusal, type Result } from '../../../proto/errors';
 import { listCheckpoints, parseVersion } from './checkpoint';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
 import { withAgent } from '../connection';
 import { parsePid } from '../../in-agent/arguments/pid-list';
 import { execCommand, quoting } from '../shell-plan';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { printable } from '../../../proto/printable';
 
 const PROGRAM = join(__dirname, '../../../../native/build/krg-restart');
+
+interface RestartOptions {
+  readonly dir?: string;
+  readonly list?: boolean;
+  readonly json?: boolean;
+  readonly confirm?: boolean;
+}
 
 /**
  * Prints the shell code for the wrapper script. Returns exit status 0 on success, 1 if the checkpoint cannot
@@ -28,20 +36,34 @@ export async function restart(argv: readonly string[], terminal: Terminal): Prom
     .argument('[program]', 'the original PID, or the directory of the checkpoint')
     .argument('[version]', 'checkpoint version (default: the latest)')
     .option('-d, --dir <directory>', 'the directory that was given to checkpoint --dir')
+    .option('--confirm', 'restart a program that ran on an untrusted node of krg 0.1, without asking')
     .option('-l, --list', 'list checkpoints')
     .addOption(new Option('--json', 'list checkpoints as JSON').implies({ list: true }));
   const done = parseArguments(command, argv, quotingTerminal);
   if (done !== undefined) return done;
-  const { dir, list, json = false } = command.opts<{ dir?: string; list?: boolean; json?: boolean }>();
+  const { dir, list, json = false, confirm = false } = command.opts<RestartOptions>();
   if (list === true) return listCheckpoints(dir === undefined ? '' : resolve(dir), json, quotingTerminal);
   const request = requestFor(command.args, dir);
   if (!request.ok) return reportRefusal(request.error, terminal);
   return withAgent(async (agent) => {
-    const reply = await agent.restart(request.value);
+    let reply = await agent.restart({ ...request.value, isConfirmed: confirm });
+    if (!reply.ok && (await askToConfirm(reply.error, terminal)))
+      reply = await agent.restart({ ...request.value, isConfirmed: true });
     if (!reply.ok) return reportRefusal(reply.error, terminal);
-    terminal.print(execCommand([PROGRAM, ...reply.value.arguments]));
+    if (reply.value.arguments.length > 0) terminal.print(execCommand([PROGRAM, ...reply.value.arguments]));
+    else
+      quotingTerminal.print(
+        `The job ${request.value.pid} restarts in the background; see \`krgadm jobs\`.\n`,
+      );
     return 0;
   });
+}
+
+// Returns false without asking if the refusal is not about a confirmation, or stdin is no terminal.
+async function askToConfirm({ code, message }: Refusal, terminal: Terminal): Promise<boolean> {
+  if (code !== 'restart-tainted' || !process.stdin.isTTY) return false;
+  terminal.warn(`${printable(message)}\nRestart the program? (y/N) `);
+  return /^\s*y(es)?\s*$/i.test((await terminal.standalone().readLine()) ?? '');
 }
 
 /**
