@@ -137,12 +137,10 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     join: defaults.join,
     survive: defaults.survive,
     drain: defaults.drain,
-    untrusted: { ...defaults.untrusted, users: [] },
     workstation: { ...defaults.workstation, owners: [] },
     sandbox: {
       ...defaults.sandbox,
       hidden: [...defaults.sandbox.hidden],
-      public: [...defaults.sandbox.public],
     },
     // All nodes share one machine, so their speeds are equal. The terminals of the user who tries out the lab
     // must not make the scheduler treat a node as interactive.

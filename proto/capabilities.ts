@@ -6,7 +6,8 @@ import { ok, refuse, type Refused, type Result } from './errors';
 
 /**
  * The bit number of each capability. Kerrighed 3.x's capabilities keep their original numbers, which
- * administrators use in scripts. krg's own capabilities follow.
+ * administrators use in scripts. krg's own capabilities follow. Bit 14 has no meaning, but must not be
+ * reused, because the sets in the checkpoints of krg 0.1 have the bit.
  */
 export const CAPABILITY_BITS = {
   CHANGE_KERRIGHED_CAP: 0,
@@ -23,7 +24,6 @@ export const CAPABILITY_BITS = {
   SYSCALL_EXIT_HOOK: 11,
   SURVIVE: 12,
   HOLD_OUTPUT: 13,
-  ALLOW_UNTRUSTED: 14,
   NO_GPU: 15,
 } as const;
 
@@ -53,10 +53,10 @@ export interface SetChange {
 }
 
 const NAMES = Object.keys(CAPABILITY_BITS) as readonly CapabilityName[];
-const ALL: CapabilityMask = 2 ** NAMES.length - 1;
+const ALL: CapabilityMask = 2 ** (1 + Math.max(...Object.values(CAPABILITY_BITS))) - 1;
 
 /**
- * The capabilities that Kerrighed 3.x supported, plus SURVIVE and ALLOW_UNTRUSTED. Only these are checked
+ * The capabilities that Kerrighed 3.x supported, plus SURVIVE. Only these are checked
  * against the permitted set. HOLD_OUTPUT and NO_GPU need no check, because they affect no other user. The
  * remaining names are obsolete: they have no effect, but are stored, inherited and shown so that old scripts
  * keep working.
@@ -69,7 +69,6 @@ export const SUPPORTED: CapabilityMask = maskOf([
   'USE_REMOTE_MEMORY',
   'SEE_LOCAL_PROC_STAT',
   'SURVIVE',
-  'ALLOW_UNTRUSTED',
 ]);
 
 /** Returns the mask that contains the named capabilities. */
@@ -79,22 +78,6 @@ export function maskOf(names: readonly CapabilityName[]): CapabilityMask {
 
 export function hasCapability(mask: CapabilityMask, name: CapabilityName): boolean {
   return (mask & (1 << CAPABILITY_BITS[name])) !== 0;
-}
-
-/**
- * A user's decision on running a process on untrusted nodes.
- * - `opted-in`: ALLOW_UNTRUSTED is effective.
- * - `undecided`: the administrator's setting `untrusted.users` decides.
- * - `opted-out`: ALLOW_UNTRUSTED is not permitted, which overrides the administrator's setting.
- */
-export type UntrustedChoice = 'opted-in' | 'undecided' | 'opted-out';
-
-/** Returns the choice that applies to processes that migrate together: the most restrictive one. */
-export function untrustedChoiceOf(processes: readonly CapabilitySets[]): UntrustedChoice {
-  const allHave = (setName: SetName): boolean =>
-    processes.length > 0 && processes.every((sets) => hasCapability(sets[setName], 'ALLOW_UNTRUSTED'));
-  if (!allHave('permitted')) return 'opted-out';
-  return allHave('effective') ? 'opted-in' : 'undecided';
 }
 
 /** The names in a set, lowest bit first. */

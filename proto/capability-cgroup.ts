@@ -28,7 +28,7 @@ export interface CapabilityRecord {
   readonly serial: number;
 }
 
-const PLACEMENT_CAPABILITIES = maskOf(['CAN_MIGRATE', 'ALLOW_UNTRUSTED']);
+const PLACEMENT_CAPABILITIES = maskOf(['CAN_MIGRATE']);
 const SETS = ['e', 'p', 'd', 'i'].map((letter) => `${letter}(?<${letter}>[0-7]{1,10})`).join('\\.');
 const NAME = new RegExp(
   `^${SETS}\\.l(?<l>[01])(?<f>\\.f1)?(?:\\.a(?<a>[0-9a-f]{1,64}))?(?:\\.n(?<n>[0-9a-f]{1,64}))?(?:\\.u(?<u>[1-9]\\d{0,9}))?@(?<owner>[1-9]\\d{0,9})\\.(?<serial>\\d{1,10})$`,
@@ -140,8 +140,8 @@ export function withFilter(name: string, ownerPid: number): string {
 
 /**
  * Returns the one cgroup name for all processes of a restarted tree. The name is that of the root, which comes first
- * in `processes`, plus the restrictions of every other record: the lock, the node sets, and the lack of CAN_MIGRATE or
- * ALLOW_UNTRUSTED. A restart thus lets no process go to a node from which the user had barred that process.
+ * in `processes`, plus the restrictions of every other record: the lock, the node sets, and the lack of CAN_MIGRATE.
+ * A restart thus lets no process go to a node from which the user had barred that process.
  *
  * The flag for krgrun's seccomp filter stays only if every process has the flag. A process without the filter could
  * otherwise confine a child with another filter, which the agent would take for krgrun's.

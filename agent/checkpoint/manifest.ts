@@ -40,7 +40,7 @@ export interface Manifest extends OwnerFields {
    * names this token, so that the remote node can tell whether this checkpoint can be an incremental base.
    */
   readonly transferToken?: string;
-  /** The name of the untrusted node on which the tree had run, if any. Such a checkpoint is tainted too. */
+  /** Only from krg 0.1: the untrusted node on which the tree had run. See tainted-checkpoints.ts. */
   readonly taintedBy?: string;
   /** The TCP connections, which the program finds reset after a restart. */
   readonly lost?: readonly { readonly pid: number; readonly fd: number }[];

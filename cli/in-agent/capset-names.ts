@@ -36,6 +36,8 @@ export function checkNames(changes: readonly SetChange[]): CheckedChanges {
 
 /** Returns the exact message that Kerrighed's krgcapset printed for an unknown capability name. */
 export function unknownNameText(name: string): string {
+  if (name === 'ALLOW_UNTRUSTED')
+    return `${name} was removed, because krg has no untrusted nodes. Omit the name.\nA process may run on every node, workers included; exclude nodes with \`krgadm deny\`.\n`;
   return `Unrecognized capability: ${name}\nAuthorized capability names are:\n${formatNames(SUPPORTED)}`;
 }
 

@@ -8,7 +8,7 @@ export const GPUS_LABELS_REFUSALS = {
     kind: 'bad-input',
     message: ({ label, known }: { label: string; known: readonly string[] }) =>
       `no node has the label ${label} (known labels: ${known.slice(0, MAX_LISTED_LABELS).join(', ') || 'none'})`,
-    summary: 'No trusted node has the label that `--label` names.',
+    summary: 'No node has the label that `--label` names.',
     remedy: 'Check `krgadm nodes`, or add the label to `resources.labels` in krg.toml.',
   },
   'labels-impossible': {
@@ -21,7 +21,7 @@ export const GPUS_LABELS_REFUSALS = {
     kind: 'bad-input',
     message: ({ wanted, most }: { wanted: number; most: number }) =>
       `--gpus asks for ${wanted}, but no allowed node has ${most === 0 ? 'a GPU' : `more than ${most}`}`,
-    summary: 'No allowed, trusted node has as many GPUs as `--gpus` requests.',
+    summary: 'No allowed node has as many GPUs as `--gpus` requests.',
     remedy: 'Check `krgadm nodes`, and lower `--gpus` or allow more nodes.',
   },
   'gpus-busy': {

@@ -114,49 +114,6 @@ export const MIGRATION_REFUSALS = {
     summary: 'The home node does not know the owner.',
     remedy: 'Check the PID with `krgps`.',
   },
-  'foreign-files-on-untrusted-node': {
-    kind: 'cannot-move',
-    message: ({ node }: { node: string }) =>
-      `${node} is an untrusted node, and the process uses files of a node other than its home node`,
-    summary: "Untrusted nodes get only the home node's files.",
-    remedy: 'Choose a trusted node.',
-  },
-  'guest-child-on-untrusted-node': {
-    kind: 'not-permitted',
-    message: ({ node, pid }: { node: string; pid: number }) =>
-      `${node} is an untrusted node, and ${pid} descends from a migrated process, whose home node has not agreed to that placement`,
-    summary: 'A child that a process has forked on a remote node does not go to an untrusted node alone.',
-    remedy: 'Choose a trusted node, or migrate the whole tree.',
-  },
-  'foreign-group-on-untrusted-node': {
-    kind: 'not-permitted',
-    message: ({ node, gid, name }: { node: string; gid: number; name: string }) =>
-      `${node} is an untrusted node, and the process runs with group ${gid}, of which ${name} is not a member`,
-    summary:
-      'A process with a primary group that its user lacks, as after `sudo -g`, stays off untrusted nodes.',
-    remedy: 'Choose a trusted node.',
-  },
-  'port-on-untrusted-node': {
-    kind: 'cannot-move',
-    message: ({ socket, node }: { socket: string; node: string }) =>
-      `the process tree has ${socket} open, and the untrusted node ${node} gets no ports of the home node`,
-    summary: 'Untrusted nodes get no ports of the home node.',
-    remedy: 'Choose a trusted node, or retry after the program closes the socket.',
-  },
-  'local-connection-on-untrusted-node': {
-    kind: 'cannot-move',
-    message: ({ pid, fd, node }: { pid: number; fd: number; node: string }) =>
-      `descriptor ${fd} of process ${pid} is a local connection, and the untrusted node ${node} gets no connections to programs on the home node`,
-    summary: 'Untrusted nodes get no connections to programs on the home node, such as D-Bus.',
-    remedy: 'Choose a trusted node, or retry after the program closes the connection.',
-  },
-  'too-large-for-untrusted-node': {
-    kind: 'cannot-move',
-    message: ({ node, cause }: { node: string; cause: string }) =>
-      `the process tree has so many processes, files or locks that the untrusted node ${node} could not send its description back (${cause})`,
-    summary: 'The tree could not leave the untrusted node again, because its description is too large.',
-    remedy: 'Choose a trusted node.',
-  },
   'home-network-unavailable': {
     kind: 'cannot-move',
     message: ({ socket, node }: { socket: string; node: string }) =>
@@ -187,7 +144,7 @@ export const MIGRATION_REFUSALS = {
   'file-node-local': {
     kind: 'cannot-move',
     message: ({ file }: { file: string }) =>
-      `${file} is not visible on other nodes, because each node has its own /run; trusted nodes get only /run/user, /run/lock and /run/media`,
+      `${file} is not visible on other nodes, because each node has its own /run; they get only /run/user, /run/lock and /run/media`,
     summary: 'A file in use is in the node-local part of /run.',
     remedy: 'Use a path outside /run.',
   },
@@ -197,100 +154,12 @@ export const MIGRATION_REFUSALS = {
     summary: 'A process was killed during the migration.',
     remedy: 'Restart the program if it is still needed.',
   },
-  'source-untrusted': {
-    kind: 'cannot-move',
-    message: ({ source, node }: { source: string; node: string }) =>
-      `${source} is an untrusted node and cannot send its own processes to ${node}`,
-    summary: 'Untrusted nodes do not send their own processes.',
-    remedy: 'Start the program on a trusted node.',
-  },
-  'untrusted-nodes-off': {
-    kind: 'not-permitted',
-    message: ({ node, home }: { node: string; home: string }) =>
-      `${node} is an untrusted node, and the home node ${home} sends no process to such nodes (untrusted.mode = "off")`,
-    advice: ({ home }: { home: string }) =>
-      `Choose a trusted node, or ask the administrator of ${home} to set \`untrusted.mode\` in krg.toml to "one-way" or "round-trip"; docs/admin/security.md compares the two.`,
-    summary: 'The administrator of the home node has not enabled untrusted nodes.',
-    remedy: 'Choose a trusted node, or set `untrusted.mode` on the home node.',
-  },
-  'untrusted-needs-opt-in': {
-    kind: 'not-permitted',
-    message: ({ node, pid }: { node: string; pid: number }) =>
-      `${node} is an untrusted node, whose operator can read and change every process there, and the user of ${pid} has not opted in`,
-    advice: ({ pid }: { pid: number }) =>
-      `Start the program with \`krgrun --allow-untrusted\`, or run \`krgcapset --pid PID -e +ALLOW_UNTRUSTED -d +ALLOW_UNTRUSTED\` for ${pid} and each of its descendants. An administrator can list users in \`untrusted.users\` in krg.toml.`,
-    summary: 'Processes run on untrusted nodes only after an opt-in.',
-    remedy: 'Use `krgrun --allow-untrusted`, the capability `ALLOW_UNTRUSTED`, or `untrusted.users`.',
-  },
-  'task-on-untrusted-node': {
-    kind: 'not-permitted',
-    message: ({ node }: { node: string }) =>
-      `${node} is an untrusted node, and a task has no sandbox that could confine the task afterward`,
-    summary: 'Tasks do not run on untrusted nodes.',
-    remedy: 'Choose a trusted node, or run an ordinary program with `krgrun --allow-untrusted`.',
-  },
-  'home-directory-unknown': {
-    kind: 'cannot-move',
-    message: ({ uid }: { uid: number }) =>
-      `the home node finds no account for user ${uid}, and so cannot keep the user's home directory from an untrusted node`,
-    summary: 'Only users with an account on the home node can use untrusted nodes.',
-    remedy: 'Create the account, or repair the directory service. Check with `getent passwd UID`.',
-  },
-  'tainted-node-files': {
-    kind: 'cannot-move',
-    message: ({ node }: { node: string }) =>
-      `the process uses the files of an untrusted node, and would run without a sandbox on ${node}`,
-    summary: 'A program started on an untrusted node with `--files node` stays there.',
-    remedy: 'Start the program without `--files node`.',
-  },
-  'tainted-own-terminal': {
-    kind: 'cannot-move',
-    message: () =>
-      'the process tree has created a pseudoterminal, which cannot be restored in the sandbox for processes that have run on an untrusted node',
-    summary: 'A tree with its own pseudoterminal cannot migrate to or after an untrusted node.',
-    remedy: 'Retry after the program closes the pseudoterminal.',
-  },
-  'tainted-foreign-terminal': {
-    kind: 'cannot-move',
-    message: () =>
-      'the standard input is a terminal of another session, which a process on an untrusted node may not read',
-    summary: 'A tree without a controlling terminal takes no terminal input to an untrusted node.',
-    remedy: 'Start the program with `</dev/null`, or without `setsid` and `su -c`.',
-  },
-  'tainted-not-accepted': {
-    kind: 'not-permitted',
-    message: ({ node }: { node: string }) =>
-      `the process has run on an untrusted node, and ${node} accepts no such process (untrusted.mode is not "round-trip")`,
-    summary: 'The administrator keeps tainted trees off the target.',
-    remedy: 'Choose another node, or let the process finish on its untrusted node.',
-  },
-  'tainted-needs-landlock': {
-    kind: 'cannot-move',
-    message: ({ kernel, needed }: { kernel: string; needed: string }) =>
-      `the process has run on an untrusted node, and Linux ${kernel} cannot confine the process: ${needed} or later is required`,
-    summary: "The target's kernel is too old to confine a tainted tree.",
-    remedy: 'Choose another node, or upgrade the kernel.',
-  },
   'process-tainted': {
     kind: 'not-permitted',
     message: ({ pid, comm, node }: { pid: number; comm: string; node: string }) =>
       `${pid} (${comm}) ran on the untrusted node ${node} under krg 0.1, and krg has no sandbox for such a program`,
     summary: 'A process that ran on an untrusted node before the upgrade neither moves nor fails over.',
     remedy: 'End the program, check its files, and start the program again or restart a checkpoint.',
-  },
-  'tainted-descendant': {
-    kind: 'cannot-move',
-    message: ({ pid, root }: { pid: number; root: number }) =>
-      `${pid} descends from ${root}, which has run on an untrusted node, and cannot leave the sandbox of that tree`,
-    summary: 'A descendant of a tainted tree cannot migrate or be checkpointed separately.',
-    remedy: 'Migrate or checkpoint the whole tree.',
-  },
-  'root-on-untrusted-node': {
-    kind: 'cannot-move',
-    message: ({ node }: { node: string }) =>
-      `root's processes cannot run on ${node}, an untrusted node where other people may be root`,
-    summary: "Root's processes do not run on untrusted nodes.",
-    remedy: 'Choose a trusted node, or run the program as an ordinary user.',
   },
   'node-not-allowed': {
     kind: 'not-permitted',
@@ -473,63 +342,12 @@ export const MIGRATION_REFUSALS = {
     summary: "A descendant runs one of krg's helper programs, or is not an ordinary member of the tree.",
     remedy: 'Retry after that descendant has exited.',
   },
-  'tainted-tree-too-large': {
-    kind: 'not-permitted',
-    message: ({ pid, count, limit }: { pid: number; count: number; limit: number }) =>
-      `${pid} has ${count} processes, but a tree that has run on an untrusted node may have only ${limit}`,
-    summary: 'A tainted tree has too many processes for a migration or checkpoint.',
-    remedy: 'Try again when the tree has fewer processes.',
-  },
-  'tainted-record-too-large': {
-    kind: 'not-permitted',
-    message: ({ pid, bytes, limit }: { pid: number; bytes: number; limit: number }) =>
-      `${pid} has run on an untrusted node, and its processes and streams need a record of ${bytes} bytes, but the limit is ${limit}`,
-    summary: "A tainted tree's record would take too much of the target's memory.",
-    remedy: 'Try again when the tree has fewer processes.',
-  },
-  'export-list-too-large': {
-    kind: 'not-permitted',
-    message: ({ count, limit }: { count: number; limit: number }) =>
-      `the tree uses ${count} files, and the list of their paths exceeds the limit of ${limit} bytes for an untrusted node`,
-    summary: "The list of a tree's files is too long for the sandbox on an untrusted node.",
-    remedy: 'Choose a trusted node, or try again when the tree has fewer open files.',
-  },
-  'file-not-exportable': {
-    kind: 'not-permitted',
-    message: ({ path }: { path: string }) =>
-      `the tree holds ${path} outside its working directory or on a mount that krg cannot verify, and another user or node may have chosen that file; an export could give an untrusted node more access than the tree needs`,
-    summary:
-      'Outside its exports, the tree holds a directory, an interpreter, or a file that krg cannot verify.',
-    remedy:
-      'Choose a trusted node, keep the file in the working directory, or try again when the program has closed the file.',
-  },
-  'exports-not-expected': {
-    kind: 'not-found',
-    message: ({ pid }: { pid: number }) =>
-      `the home node has ended the migration of ${pid}, and so exports no files for it`,
-    summary: 'The source reported the files of a frozen tree after the home node had aborted the migration.',
-    remedy: 'Try again.',
-  },
   'path-descriptor-relayed': {
     kind: 'cannot-move',
     message: ({ pid, fd, path }: { pid: number; fd: number; path: string }) =>
       `process ${pid} holds ${path} with O_PATH as descriptor ${fd}, and krg cannot relay such a descriptor`,
     summary: 'A process holds a FIFO, a terminal or an unreadable file only with `O_PATH`.',
     remedy: 'Try again when the program has closed the descriptor.',
-  },
-  'too-many-tainted-orphans': {
-    kind: 'not-permitted',
-    message: ({ pid, count }: { pid: number; count: number }) =>
-      `${pid} has run on an untrusted node, and such trees of its user have left ${count} groups of orphans on the target`,
-    summary: "A user's tainted trees have left too many processes behind on the target.",
-    remedy: 'Find the orphans with `krgps`, and end them.',
-  },
-  'foreign-pid-claimed': {
-    kind: 'not-permitted',
-    message: ({ pid, claimedPid }: { pid: number; claimedPid: number }) =>
-      `the remote node's description of ${pid} names process ${claimedPid}, which does not belong to that process tree`,
-    summary: "An untrusted node's description contradicts the home node's record.",
-    remedy: 'Check the untrusted node, which may be compromised.',
   },
   'restored-pids-differ': {
     kind: 'failed',
@@ -665,12 +483,6 @@ export const MIGRATION_REFUSALS = {
     message: () => "the process uses root's files of another node, which no longer exports them",
     summary: "A node no longer exports root's files.",
     remedy: 'Set `[sandbox] allow_root` to true on the node with the files.',
-  },
-  'files-not-exported-to-untrusted': {
-    kind: 'cannot-move',
-    message: () => 'the process uses files of another node, which does not export them to untrusted nodes',
-    summary: 'The files are not exported to untrusted nodes.',
-    remedy: 'Choose a trusted node.',
   },
   'guest-not-found': {
     kind: 'not-found',

@@ -576,13 +576,6 @@ export const PROCESS_STATE_REFUSALS = {
     summary: "The tree uses the node's System V IPC.",
     remedy: 'Start the program with `krgrun --ipc`.',
   },
-  'sandbox-has-ipc': {
-    kind: 'cannot-move',
-    message: ({ object }: { object: string }) =>
-      `the process tree has created ${object} in its sandbox, whose IPC namespace cannot migrate`,
-    summary: 'A tree that has run on an untrusted node has created an IPC object.',
-    remedy: 'Wait until the program has removed the object.',
-  },
   'may-use-semaphore': {
     kind: 'cannot-move',
     message: ({ pid, id }: { pid: number; id: string }) =>

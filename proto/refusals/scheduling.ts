@@ -17,20 +17,6 @@ export const SCHEDULING_REFUSALS = {
     summary: 'A suspended job would resume with another file than the one that it had open or mapped.',
     remedy: 'Move the original file back, or kill the job and start it again.',
   },
-  'suspended-needs-trusted-node': {
-    kind: 'not-permitted',
-    message: ({ pid, node }: { pid: number; node: string }) =>
-      `process ${pid} is suspended to disk, and cannot resume on the untrusted node ${node}`,
-    summary: 'A suspended job resumes only on a trusted node.',
-    remedy: 'Migrate the job to a trusted node first.',
-  },
-  'failover-needs-trusted-node': {
-    kind: 'not-permitted',
-    message: ({ pid, node }: { pid: number; node: string }) =>
-      `job ${pid} has never run on an untrusted node, and cannot restart from its checkpoint on the untrusted node ${node}`,
-    summary: 'Only a tainted job restarts from a checkpoint on an untrusted node.',
-    remedy: 'Wait until the job has restarted on a trusted node, and migrate the job then.',
-  },
   'unknown-scheduler-setting': {
     kind: 'bad-input',
     message: ({ name }: { name: string }) => `unknown scheduler setting ${JSON.stringify(name)}`,
@@ -132,19 +118,6 @@ export const SCHEDULING_REFUSALS = {
     message: ({ node }: { node: string }) => `${node} is already bringing its processes home`,
     summary: "Another command is bringing the node's processes home.",
     remedy: 'Wait for the other command to finish.',
-  },
-  'drain-timeout': {
-    kind: 'unreachable',
-    message: ({ node, minutes }: { node: string; minutes: number }) =>
-      `${node} did not finish draining within ${minutes} min`,
-    summary: 'An untrusted node did not finish draining in time.',
-    remedy: 'Check the node with `krgadm nodes`, then try again.',
-  },
-  'drain-incomplete': {
-    kind: 'failed',
-    message: ({ node }: { node: string }) => `${node} closed the connection before it finished draining`,
-    summary: 'An untrusted node ended the request without reporting that the drain was complete.',
-    remedy: 'Check `krgadm log`, then try again.',
   },
   'invalid-power-action': {
     kind: 'bad-input',

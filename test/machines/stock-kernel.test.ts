@@ -1,6 +1,6 @@
 // Tests that need a whole kernel, in a virtual machine with Debian's stock kernel: the suspension of jobs against
-// the OOM killer (memory.sh), automounts (automounts.sh), the controllers of cgroup v2 (cgroup-limits.sh and
-// server-caches.sh), and Yama (yama.sh).
+// the OOM killer (memory.sh), automounts (automounts.sh), the controllers of cgroup v2 (cgroup-limits.sh),
+// and Yama (yama.sh).
 //
 // Run these tests manually and before each release, with `npm run test:machines`.
 import { existsSync } from 'node:fs';
@@ -76,16 +76,6 @@ testInVm(
     const steps = ['checkpoint at home', 'away', 'remote checkpoint', 'back'];
     expect(await runInVm('yama.sh', 3072)).toContain(
       `${steps.map((name) => `${name}: 2 threads, child T\n`).join('')}other tracers are denied\nstatus 0\n`,
-    );
-  },
-  TIMEOUT_MS + 60_000,
-);
-
-testInVm(
-  `the caches of restricted file servers are reclaimed on cgroup v2${skipNote}`,
-  async () => {
-    expect(await runInVm('server-caches.sh', 3072)).toContain(
-      'without the controller: undefined\nwith the controller: /sys/fs/cgroup/krg-restricted\nfilled\nreclaimed\n',
     );
   },
   TIMEOUT_MS + 60_000,

@@ -11,7 +11,6 @@ import { SYSTEM_CONFIG_FILES, userDirectory } from '../../../proto/user-director
 import { Identity } from '../../cluster/rpc/identity';
 import { commonNameIn, isFullNode, memberOf } from '../../cluster/rpc/member-names';
 import { isCertificateOf, probe } from '../../cluster/rpc/probe';
-import { findCacheProblem } from '../../migration/sandbox/server-caches';
 import { parseConfig, withUserPaths, type Config } from '../../platform/config/config';
 import { defaults } from '../../platform/config/defaults';
 import { agentVersion } from '../../platform/daemon/version';
@@ -90,7 +89,6 @@ export async function gatherMachine(
     },
     criu: await gatherCriu({ criu, paths }, !request.isRootless && process.geteuid?.() === 0),
     cgroups: readCgroups(),
-    cacheProblem: process.geteuid?.() === 0 ? findCacheProblem() : undefined,
     config,
     certificates:
       typeof identity === 'object'

@@ -1,7 +1,6 @@
 // The checks of `krgadm doctor` that concern this machine alone. Pure functions of the gathered facts.
 import { formatBytes } from '../../../cli/format/printable';
 import { formatAge, formatUtc } from '../../../cli/format/time';
-import { describeCacheProblem } from '../../migration/sandbox/server-caches';
 import { isKernelAtLeast, KERNEL_FEATURES, MIN_KERNEL } from '../../platform/linux/kernel-features';
 import {
   failed,
@@ -75,11 +74,8 @@ export const checkCriu: Check = ({ criu, isRootless, config }) => {
   return [config.state === 'denied' ? skipped('only root can see which CRIU is used') : failedWith(problem)];
 };
 
-/**
- * Checks that the agent can create the cgroups with which it freezes processes. On a node that uses untrusted
- * nodes, also checks the memory cgroup of the restricted file servers.
- */
-export const checkCgroups: Check = ({ cgroups, cacheProblem, config, isRoot, isRootless }) => {
+/** Checks that the agent can create the cgroups with which it freezes processes. */
+export const checkCgroups: Check = ({ cgroups, isRoot, isRootless }) => {
   if (isRootless) return [NOT_FOR_ROOTLESS];
   if (cgroups === undefined)
     return [failed('cgroup v2 is not mounted', 'Boot with the option systemd.unified_cgroup_hierarchy=1.')];
@@ -90,10 +86,6 @@ export const checkCgroups: Check = ({ cgroups, cacheProblem, config, isRoot, isR
         'Run krg outside the container, or start the container with --privileged.',
       ),
     ];
-  if (cacheProblem !== undefined && config.state === 'valid' && config.value.untrusted.mode !== 'off') {
-    const { message, fix } = describeCacheProblem(cacheProblem);
-    return [warning(message, fix)];
-  }
   return [passed(`cgroup v2 at ${cgroups.mount}`)];
 };
 

@@ -107,7 +107,7 @@ export async function backUpHeldFiles(
 }
 
 /**
- * Like `backUpOpenFiles`, but for images from a remote node, whose list of files cannot be trusted. Accepts
+ * Like `backUpOpenFiles`, but for images from a remote node, where the user's CRIU has listed the files. Accepts
  * only files that the remote node could already access through the homefs server `fileServer`. Does nothing
  * if there was no server, because the tree then used the remote node's own files.
  *

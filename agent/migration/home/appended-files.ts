@@ -75,7 +75,7 @@ function readImageUser(directory: string): FileUser | 'root' {
  * description, as measured by the node that ran the job. For a file served by homefs, the length is the end
  * offset of the job's last write, so such a file is omitted if the job had not yet written to it.
  *
- * A remote node could name any of the user's files. The result therefore includes only files that the remote
+ * The user's CRIU could name any of the user's files. The result therefore includes only files that the remote
  * node could have written anyway. Omits the files beyond the limit, which `whyTooManyAppended` reports.
  *
  * @param fileServer the number of the homefs server that the job used, or undefined if there was none

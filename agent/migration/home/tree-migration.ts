@@ -358,7 +358,6 @@ export class TreeMigration {
     };
   }
 
-  // The first description is this node's own, so no other node can choose whom the relay waits for.
   private filesHome(): number | undefined {
     if (this.previousRecord !== undefined) return this.previousRecord.filesHome;
     return this.nodeOptions.nodeFiles ? undefined : this.description.sandbox?.home;

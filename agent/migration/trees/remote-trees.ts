@@ -627,7 +627,7 @@ export class RemoteTrees {
 }
 
 /** Kills a deputy, unless its user has made it execute a setuid program, which that user could not kill. */
-export function killDeputy(tree: RemoteTree, pid: number): void {
+function killDeputy(tree: RemoteTree, pid: number): void {
   const { owner } = tree.record;
   const outerPid = tree.outerPid(pid);
   if (owner?.kind === 'user' && readStatus(outerPid)?.uid !== owner.credentials.uid) return;

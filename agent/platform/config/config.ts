@@ -22,10 +22,6 @@ import { parse, stringify, TomlError } from './toml';
 const text = (expected: string): v.GenericSchema<string> =>
   v.pipe(v.string(expected), v.regex(/^[^\s\0]+$/, expected));
 const path = v.pipe(v.string('an absolute path'), v.regex(/^\/[^\0]*$/, 'an absolute path'));
-const publicPath = v.pipe(
-  v.string('an absolute path'),
-  v.regex(/^(\/(?!\.\.?(\/|$))[^\0/]+)+$/, 'an absolute path below /, without a final slash'),
-);
 const integerBetween = (low: number, high: number): v.GenericSchema<number> => {
   const expected = `an integer from ${low} to ${high}`;
   return v.pipe(
@@ -229,19 +225,7 @@ const configSchema = v.strictObject({
       allow_root: v.optional(v.boolean('true or false'), defaults.sandbox.allow_root),
       network: v.optional(v.boolean('true or false'), defaults.sandbox.network),
       hidden: v.optional(v.array(hiddenPathSchema, 'a list of paths'), [...defaults.sandbox.hidden]),
-      public: v.optional(v.array(publicPath, 'a list of paths'), [...defaults.sandbox.public]),
       cache_ttl_s: v.optional(integerBetween(0, 86_400), defaults.sandbox.cache_ttl_s),
-    }),
-    {},
-  ),
-  // Whether processes go to untrusted nodes and come back, and the users whom the administrator opts in.
-  untrusted: v.optional(
-    v.strictObject({
-      mode: v.optional(
-        v.picklist(['off', 'one-way', 'round-trip'], '"off", "one-way" or "round-trip"'),
-        defaults.untrusted.mode,
-      ),
-      users: v.optional(accountListSchema, [...defaults.untrusted.users]),
     }),
     {},
   ),

@@ -223,23 +223,9 @@ const DEFAULTS_TABLE = {
       ['~/.ssh', '~/.gnupg', '~/.local/share/keyrings', '~/.password-store', '~/.krg', '/etc/krg'],
       "paths that other nodes can never access, by default those that hold keys; ~ is the home directory of the process's user, and wildcards are not supported",
     ),
-    public: withReason(
-      ['/bin', '/etc', '/lib', '/lib32', '/lib64', '/libx32', '/opt', '/sbin', '/usr'],
-      'directories whose world-readable files an untrusted node can read, by default those that hold software and its configuration',
-    ),
     cache_ttl_s: withReason(
       60,
       "how long a remote node caches this node's files after the last guest exits, so that the next guest starts faster",
-    ),
-  },
-  untrusted: {
-    mode: withReason(
-      'off',
-      'use of untrusted nodes; with "one-way", a process cannot return here and ends when its node shuts down; with "round-trip", a returning process can stall this node as a local user can; off until you choose',
-    ),
-    users: withReason(
-      [],
-      'users and @groups whose processes may run on untrusted nodes without krgrun --allow-untrusted; nobody by default, because such a node can read and change its guests',
     ),
   },
   metrics: {

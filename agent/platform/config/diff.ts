@@ -10,7 +10,7 @@ export type FlatConfig = ReadonlyMap<string, unknown>;
  * live-config.ts applies them. The agent reads all other keys only at startup.
  */
 const RELOADABLE_KEYS =
-  /^(balance\.(enabled|policy|speed|interactive_factor|fair_share_half_life_s|max_guests)|access\..*|resources\..*|limits\..*|migration\..*|join\..*|survive\..*|drain\..*|sandbox\..*|untrusted\..*|workstation\..*)$/;
+  /^(balance\.(enabled|policy|speed|interactive_factor|fair_share_half_life_s|max_guests)|access\..*|resources\..*|limits\..*|migration\..*|join\..*|survive\..*|drain\..*|sandbox\..*|workstation\..*)$/;
 
 export interface ConfigChange {
   readonly key: string;

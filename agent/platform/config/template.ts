@@ -24,7 +24,6 @@ const SECTIONS = [
   'drain',
   'join',
   'sandbox',
-  'untrusted',
   'migration',
 ] as const;
 

@@ -1,4 +1,4 @@
-// Runs work whose size a user or an untrusted node chooses in worker threads, which have a heap limit and a
+// Runs work whose size a user chooses in worker threads, which have a heap limit and a
 // deadline. The agent's main thread stays responsive meanwhile. worker-jobs.ts is the workers' side.
 import { Worker } from 'node:worker_threads';
 import { KeyedMutex } from './keyed-mutex';

@@ -80,16 +80,6 @@ export async function whyNotListed(
   return refusal('user-not-listed', { user, node: node.name, step });
 }
 
-/**
- * Like `isUserListed`, for callers that cannot wait. Uses the result of the previous lookup, and refreshes
- * that result in the background. Before the first lookup has finished, only a numeric entry or "*" matches.
- */
-export function isUserListedNow(list: readonly string[], uid: number): boolean {
-  if (list.length === 0 || list.includes(EVERYBODY)) return list.length > 0;
-  void lookUpAccountNames(uid).catch(() => undefined);
-  return isInAccountList(list, lastKnown.get(uid) ?? unnamed(uid));
-}
-
 function hasUserGroup(): boolean {
   return existsSync('/etc/group') && `\n${readFileSync('/etc/group', 'utf8')}`.includes(`\n${USER_GROUP}:`);
 }

@@ -42,8 +42,3 @@ export function readLocalAddresses(): Omit<InterfaceAddress, 'isGlobal'>[] | und
 export function globalAddresses(): string[] {
   return listAddresses().flatMap(({ address, isGlobal }) => (isGlobal ? [address] : []));
 }
-
-/** Returns the name of the interface that has an IPv4 or IPv6 address, or undefined if no interface has. */
-export function interfaceWith(address: string): string | undefined {
-  return listAddresses().find((own) => own.address === address)?.interface;
-}

@@ -33,10 +33,10 @@ interface PagesContext {
 
 export type PagesRole = 'serve' | 'fetch';
 
-// A hostile peer may keep krg-pages too busy to read the order to exit, so the agent sends SIGTERM after a grace
+// krg-pages may be too busy to read the order to exit, so the agent sends SIGTERM after a grace
 // period. `serve` gets no time, because the target must not read the memory of a tree that resumes on the source.
 const EXIT_GRACE_MS: Record<PagesRole, number> = { serve: 0, fetch: 5000 };
-// Equals LINGER_TIMEOUT_MS in native/pages/fetch.c, after which an uncompromised helper exits anyway.
+// Equals LINGER_TIMEOUT_MS in native/pages/fetch.c, after which the helper exits anyway.
 const COMMITTED_EXIT_GRACE_MS = 600_000;
 
 /**

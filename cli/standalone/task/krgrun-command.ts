@@ -24,7 +24,6 @@ export function krgrunCommand(terminal: Terminal): Command {
     .option('--network <home|node>', "use this node's network, or that of --node (default: as --files)")
     .option('--allow <nodes>', 'run only on these nodes, such as 1,3-5,node7, or on all')
     .option('--deny <nodes>', 'never run on these nodes; none clears the inherited list')
-    .option('--allow-untrusted', 'also run on untrusted nodes, which can read and change the command')
     .option('--queue', 'wait until a CPU and enough memory are free on some node')
     .option('--memory <size>', 'like --queue, with this much memory (such as 2G) instead of an estimate')
     .option('--label <name>', 'run only on nodes with this label; may be repeated')

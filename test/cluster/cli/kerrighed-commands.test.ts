@@ -30,7 +30,7 @@ test("spreads a shell's loops, but not the shell, after krgadm cluster start and
   const shell = Number((await run.waitForOutput(/^shell (\d+)$/m, 30_000))[1]);
   const loops = [...run.stdout.matchAll(/^loop (\d+)$/gm)].map((match) => Number(match[1]));
   expect(run.stdout).toMatch(
-    /^Starting cluster\.\.\. done\nPermitted Capabilities: 051067\n[^]*Inheritable Effective Capabilities: 043\n\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, USE_REMOTE_MEMORY\n/,
+    /^Starting cluster\.\.\. done\nPermitted Capabilities: 011067\n[^]*Inheritable Effective Capabilities: 043\n\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, USE_REMOTE_MEMORY\n/,
   );
   // Poll, because stderr may arrive after stdout even if it was written earlier.
   await eventually(

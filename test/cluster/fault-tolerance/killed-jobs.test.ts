@@ -63,7 +63,7 @@ test('restarts a killed job three times, and then keeps its checkpoints', async 
 
 test('does not undo the settings that the user has changed since the checkpoint', async () => {
   const { job, pid } = await startJob('exec perl -e "$0"');
-  const revoke = `krgcapset -f -k ${pid} -p -ALLOW_UNTRUSTED -i -ALLOW_UNTRUSTED && krgadm deny ${pid} n1`;
+  const revoke = `krgcapset -f -k ${pid} -p -DISTANT_FORK -i -DISTANT_FORK && krgadm deny ${pid} n1`;
   const obstacle = `${await run('n1', `echo /run/krg/lib/jobs/*.${pid}`)}/settings.json.pending`;
   await run('n1', `mkdir ${obstacle}`);
   expect(await lab.exec('n2', [...AS_ANNA, 'sh', '-c', revoke], { cwd: '/' })).toMatchObject({

@@ -81,7 +81,7 @@ beforeAll(async () => {
   );
   await waitForJob('ours', (job) => (job?.nextCheckpointMs ?? 0) > 600_000);
   const groups = await waitForJob('groups', (job) => (job?.nextCheckpointMs ?? 0) > 600_000);
-  await runInNode(`su anna -c 'krgcapset -f -k ${groups?.pid ?? 0} -p -ALLOW_UNTRUSTED -i -ALLOW_UNTRUSTED'`);
+  await runInNode(`su anna -c 'krgcapset -f -k ${groups?.pid ?? 0} -p -DISTANT_FORK -i -DISTANT_FORK'`);
   await runInNode('echo last >> /srv/jobs/shared');
   await lab.kill('n1');
   await lab.boot('n1');
@@ -152,7 +152,7 @@ test('does not restore a capability that the user has dropped since the checkpoi
     permitted: string[];
   };
   expect(permitted).toContain('SURVIVE');
-  expect(permitted).not.toContain('ALLOW_UNTRUSTED');
+  expect(permitted).not.toContain('DISTANT_FORK');
 }, 90_000);
 
 test('makes a job wait if other processes also append to its file, until its user keeps the files', async () => {

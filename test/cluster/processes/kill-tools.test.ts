@@ -328,7 +328,7 @@ test('krgwait waits from any node for local and migrating processes, and exits w
   await run.result();
 });
 
-const SETS = /^Permitted Capabilities: 051067\n/;
+const SETS = /^Permitted Capabilities: 011067\n/;
 // krg gives each node its own range of PIDs, and 812,300 lies in the range of node 12. A machine that ran for
 // months before krg was installed has such PIDs.
 test.each([3000, 812_300])(

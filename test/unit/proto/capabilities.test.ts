@@ -16,6 +16,7 @@ import {
   type SetName,
 } from '../../../proto/capabilities';
 import { refusalLike } from '../../helpers/refusal-matchers';
+import { decodeSets } from '../../../proto/capability-cgroup';
 
 /**
  * Generates sets that Kerrighed's kernel would accept. The effective and inheritable permitted sets are
@@ -56,22 +57,28 @@ test("uses the bit numbers of Kerrighed 3.x, followed by krg's own", () => {
     '11 SYSCALL_EXIT_HOOK',
     '12 SURVIVE',
     '13 HOLD_OUTPUT',
-    '14 ALLOW_UNTRUSTED',
     '15 NO_GPU',
   ]);
-  expect(SUPPORTED).toBe(0o51067);
+  expect(SUPPORTED).toBe(0o11067);
 });
 
 test('converts a mask to names and back', async () => {
-  await fc.assert(fc.property(fc.nat(0o77777), (mask) => maskOf(namesIn(mask)) === mask));
+  await fc.assert(fc.property(fc.nat(0o177777), (mask) => maskOf(namesIn(mask)) === (mask & ~0o40000)));
+});
+
+test('reads and changes the sets that krg 0.1 stored, which have bit 14', () => {
+  const { sets = defaultSets() } = decodeSets('e50003.p51067.d50003.i51067.l0.f1.u1000@65601.7') ?? {};
+  expect(namesIn(sets.effective)).toEqual(['CHANGE_KERRIGHED_CAP', 'CAN_MIGRATE', 'SURVIVE']);
+  expect(describeChange(sets, 'effective', '-CAN_MIGRATE')).toBe('accepted');
+  expect(describeChange(defaultSets(), 'permitted', '051067')).toBe('accepted');
 });
 
 test('makes only CHANGE_KERRIGHED_CAP effective by default', () => {
   expect(defaultSets()).toEqual({
     effective: 0o1,
-    permitted: 0o51067,
+    permitted: 0o11067,
     inheritableEffective: 0o1,
-    inheritablePermitted: 0o51067,
+    inheritablePermitted: 0o11067,
   });
 });
 
@@ -133,7 +140,7 @@ test.each([
     refusalLike(
       'unrecognized-capability',
       'BOGUS',
-      'CHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE, USE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED',
+      'CHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE, USE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
     ),
   ],
   ['effective', '089', refusalLike('invalid-capability-mask', '"089"')],

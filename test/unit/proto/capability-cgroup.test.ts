@@ -118,7 +118,7 @@ describe('the record of a restarted tree', () => {
       ...(filtered ? ['filtered'] : []),
       ...[1, 2, 3].filter((node) => mayRunOn(nodes, node)).map((node) => `n${node}`),
       ...(['effective', 'permitted'] as const).flatMap((set) =>
-        (['CAN_MIGRATE', 'ALLOW_UNTRUSTED'] as const)
+        (['CAN_MIGRATE'] as const)
           .filter((capability) => hasCapability(sets[set], capability))
           .map((capability) => `${set} ${capability}`),
       ),

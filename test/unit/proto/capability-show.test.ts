@@ -4,14 +4,14 @@ import { formatNames, formatShow } from '../../../proto/capability-show';
 
 test('prints the default sets in the format documented for Kerrighed', () => {
   expect(formatShow(defaultSets())).toBe(`\
-Permitted Capabilities: 051067
+Permitted Capabilities: 011067
 \tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE
-\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED
+\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE
 Effective Capabilities: 01
 \tCHANGE_KERRIGHED_CAP
-Inheritable Permitted Capabilities: 051067
+Inheritable Permitted Capabilities: 011067
 \tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE
-\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED
+\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE
 Inheritable Effective Capabilities: 01
 \tCHANGE_KERRIGHED_CAP
 `);
@@ -19,7 +19,7 @@ Inheritable Effective Capabilities: 01
 
 test('fits SYSCALL_EXIT_HOOK on the second line, as in the sample output of a Kerrighed derivative', () => {
   expect(formatNames(SUPPORTED | maskOf(['SYSCALL_EXIT_HOOK']))).toBe(
-    '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE\n\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SYSCALL_EXIT_HOOK\n\tSURVIVE, ALLOW_UNTRUSTED\n',
+    '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE\n\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SYSCALL_EXIT_HOOK\n\tSURVIVE\n',
   );
 });
 

@@ -171,14 +171,6 @@ export function readMountTable(pid: number | 'self' = 'self'): MountTable {
   return table;
 }
 
-/**
- * Returns whether the last result of `readMountTable` for a process may be outdated. The kernel reuses mount IDs
- * immediately, so an ID in such a table may belong to a mount in another namespace by now.
- */
-export function isMountTableCached(pid: number | 'self'): boolean {
-  return largeMountTables.has(`/proc/${pid}/mountinfo`);
-}
-
 function readCurrentMountTable(path: string): MountTable {
   const bytes = Buffer.from(readLongProcFile(path, MAX_MOUNT_TABLE_BYTES), 'latin1');
   if (bytes.length <= MAX_MOUNT_TABLE_BYTES) return { text: bytes.toString() };

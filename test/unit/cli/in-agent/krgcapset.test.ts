@@ -34,14 +34,14 @@ test.each([[['--show']], [[]]])(
       status: 0,
       err: '',
       out: [
-        'Permitted Capabilities: 051067',
+        'Permitted Capabilities: 011067',
         '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
-        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED',
+        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
         'Effective Capabilities: 01',
         '\tCHANGE_KERRIGHED_CAP',
-        'Inheritable Permitted Capabilities: 051067',
+        'Inheritable Permitted Capabilities: 011067',
         '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
-        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED',
+        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
         'Inheritable Effective Capabilities: 01',
         '\tCHANGE_KERRIGHED_CAP',
         '',
@@ -78,13 +78,20 @@ test('reports unknown capabilities, applies the known capabilities and exits 1',
           `Unrecognized capability: ${name}`,
           'Authorized capability names are:',
           '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
-          '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE, ALLOW_UNTRUSTED',
+          '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
           '',
         ].join('\n'),
       )
       .join(''),
   });
   expect(requestedChanges()).toEqual([[{ set: 'inheritable_effective', spec: '+CAN_MIGRATE' }]]);
+});
+
+test('names the upgrade step for ALLOW_UNTRUSTED', async () => {
+  expect(await runTool(krgcapset, ['-i', '-ALLOW_UNTRUSTED'])).toMatchObject({
+    status: 1,
+    err: expect.stringMatching(/ALLOW_UNTRUSTED was removed.*krgadm deny/s) as string,
+  });
 });
 
 test('leaves a set unchanged when all the given capabilities are unknown', async () => {

@@ -38,7 +38,6 @@ test('uses defaults for omitted keys', () => {
     node: { id: 1, name: 'n1', address: '10.77.0.1', port: 7700 },
     tls: { ca: '/tls/ca.pem', cert: '/tls/cert.pem', key: '/tls/key.pem' },
     peers: [],
-    untrusted: { mode: 'off', users: [] },
     paths: { run: '/run/krg', state: '/run/krg/state', lib: '/var/lib/krg' },
     criu: { command: '/opt/krg/criu/criu', allow_untested: false },
     balance: {
@@ -73,7 +72,6 @@ test('uses defaults for omitted keys', () => {
       allow_root: true,
       network: true,
       hidden: [...defaults.sandbox.hidden],
-      public: [...defaults.sandbox.public],
       cache_ttl_s: 60,
     },
   });
@@ -103,7 +101,6 @@ test('uses the given values', () => {
     allow_root: true,
     network: true,
     hidden: ['/a', '~/b'],
-    public: [...defaults.sandbox.public],
     cache_ttl_s: 60,
   });
   expect(config.limits).toEqual({
