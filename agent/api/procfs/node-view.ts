@@ -287,7 +287,7 @@ export class ViewSource {
   }
 
   // Resolves with -1 if the process has no such thread, and with undefined after a timeout. A guest can have tens of
-  // thousands of threads, and an untrusted node can request many searches, so each user's searches take turns.
+  // thousands of threads, so each user's searches take turns.
   private outerThreadId(process: NodeProcess, tid: number): Promise<number | undefined> {
     const deadlineMs = performance.now() + THREAD_SEARCH_TIMEOUT_MS;
     return threadSearches.runExclusive(chargedUidOf(process.uid), async () => {

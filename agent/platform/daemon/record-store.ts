@@ -6,7 +6,6 @@
 // remote node. See docs/design/migration-protocol.md.
 import { chmodSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasBackgroundWrite, replaceFileLater } from './background-writes';
 import { replaceFile, syncDirectory } from './replace-file';
 import type { Owner, CgroupLimits__Output, ProcessRelations, TreeUsage__Output } from '../../../proto';
 import type { NodeSets } from '../../../proto/node-sets';
@@ -37,22 +36,12 @@ export class RecordStore<T> {
     const file = join(this.directory, `${key}.json`);
     replaceFile(file, JSON.stringify(value), { sync: this.durability === 'power' });
     this.syncDirectory();
-    if (hasBackgroundWrite(file)) this.writeLater(key, value);
   }
 
   remove(key: number): void {
     const file = join(this.directory, `${key}.json`);
     rmSync(file, { force: true });
     this.syncDirectory();
-    if (hasBackgroundWrite(file)) this.writeLater(key, undefined);
-  }
-
-  /** Writes the record in the background, or removes the record if `value` is undefined. See background-writes.ts. */
-  writeLater(key: number, value: T | undefined): void {
-    replaceFileLater(
-      join(this.directory, `${key}.json`),
-      value === undefined ? undefined : JSON.stringify(value),
-    );
   }
 
   /** Reads all records. Ignores the temporary file of an interrupted write. */

@@ -4,7 +4,6 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { encodeFrame, FRAME, FrameReader, type ReceivedFrame } from '../wire/frames';
 import { collectGarbage } from '../daemon/garbage-collector';
-import { Throttle, type TimeBudget } from '../daemon/throttle';
 
 // `send` signals backpressure above this many buffered bytes. The value is far above the socket's own
 // high-water mark, so that a sender is not paused and resumed for every frame.
@@ -25,8 +24,6 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   private readonly reader = new FrameReader();
   private batchEnd: NodeJS.Immediate | undefined;
   private unsentBytes = 0;
-  private isPausedByOwner = false;
-  private throttle: Throttle | undefined;
 
   constructor(protected readonly socket: Socket) {
     super();
@@ -36,27 +33,13 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     socket.on('error', () => socket.destroy()); // owners act on the 'close' event that follows
   }
 
-  // A chunk can hold 13,000 frames, and one frame can cause work for each process of a tree. The frames that do
-  // not fit into the time slice therefore go back into the socket, which the throttle has paused.
   private receive(chunk: Buffer): void {
-    const emitFrames = (hasTime: () => boolean): number => this.emitFrames(chunk, hasTime);
-    const consumed =
-      this.throttle === undefined ? emitFrames(() => true) : (this.throttle.runSlice(emitFrames) ?? 0);
-    countForwardedBytes(consumed);
-    if (consumed < chunk.length) this.socket.unshift(chunk.subarray(consumed));
-  }
-
-  // Returns the number of bytes consumed.
-  private emitFrames(chunk: Buffer, hasTime: () => boolean): number {
     try {
-      return this.reader.read(chunk, (frame) => {
-        this.emit('frame', frame);
-        return hasTime();
-      });
+      this.reader.read(chunk, (frame) => (this.emit('frame', frame), true));
     } catch (error) {
       this.socket.destroy(error as Error); // the framing is lost; a new connection starts clean
-      return chunk.length;
     }
+    countForwardedBytes(chunk.length);
   }
 
   /**
@@ -112,24 +95,12 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     return this.socket.destroyed;
   }
 
-  /** Charges the handling of all further frames to `budget`, and stops reading while the budget is overdrawn. */
-  chargeTo(budget: TimeBudget): void {
-    this.throttle = new Throttle(budget, () => this.updateReading());
-  }
-
   pause(): void {
-    this.isPausedByOwner = true;
-    this.updateReading();
+    this.socket.pause();
   }
 
   resume(): void {
-    this.isPausedByOwner = false;
-    this.updateReading();
-  }
-
-  private updateReading(): void {
-    if (this.isPausedByOwner || this.throttle?.isPaused === true) this.socket.pause();
-    else this.socket.resume();
+    this.socket.resume();
   }
 
   close(): void {
