@@ -189,10 +189,6 @@ export class Peers extends EventEmitter<PeersEvents> {
     return id !== this.self.id && !this.nodes.some((node) => node.id === id);
   }
 
-  isTrusted(id: number): boolean {
-    return !this.isRootless(id);
-  }
-
   /** All members, including rootless agents, which run only JavaScript tasks. */
   get members(): readonly ClusterNode[] {
     return this.currentMembers;

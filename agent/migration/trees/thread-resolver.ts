@@ -4,14 +4,12 @@
 import { isClusterPid, parseAlias, type ThreadsReply, type ThreadsRequest } from '../../../proto';
 import { ok, type Result } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
-import { isForkedByGuest } from '../../cluster/rpc/process-claims';
-import { responsibleNodeOf } from './resolve-pid';
 import { clusterVisiblePid } from './process-relations';
 import { TimeSlice } from '../../platform/daemon/time-slice';
 import { readGuestGroup, readThreadGroup } from '../../platform/linux/proc/proc';
 
 const RPC_TIMEOUT_MS = 4000; // below the deadlines of the command-line client
-const SHORT_RPC_TIMEOUT_MS = 1000; // for a dead or untrusted node, which must not hold up every search
+const SHORT_RPC_TIMEOUT_MS = 1000; // for a dead node, which must not hold up every search
 
 /** A process, and the node that runs the process. */
 export interface ThreadOwner {
@@ -48,10 +46,9 @@ export class ThreadResolver {
   }
 
   /**
-   * Resolves each ID on all nodes, as resolveLocally() does. A trusted node's answer takes precedence.
-   * Among equally trusted nodes, a process or group with the ID takes precedence over a thread with the ID.
+   * Resolves each ID on all nodes, as resolveLocally() does. A process or group with the ID takes precedence over a thread with the ID.
    *
-   * @returns for each ID its owner, or undefined if the ID is unknown. If a living trusted node has not answered,
+   * @returns for each ID its owner, or undefined if the ID is unknown. If a living node has not answered,
    *   the owner may run there, so the result for an ID that was not found is that node's error.
    */
   async resolveInCluster(tids: readonly number[]): Promise<readonly Result<ThreadOwner | undefined>[]> {
@@ -62,7 +59,7 @@ export class ThreadResolver {
     let notFound: Result<undefined> = ok(undefined);
     const remote = Promise.all(
       peers.otherNodes.map(async ({ id }) => {
-        const isNeeded = peers.isTrusted(id) && gossip.failureDetector.isReachable(id);
+        const isNeeded = gossip.failureDetector.isReachable(id);
         const answer = await peers.call(
           id,
           'ResolveThreads',
@@ -76,38 +73,13 @@ export class ThreadResolver {
     const [{ pids: localPids = [] }, peerReplies] = await Promise.all([local, remote]);
     const replies = [{ node: peers.self.id, pids: localPids }, ...peerReplies];
     return tids.map((tid, index) => {
-      const rankOf = ({ node, pid }: ThreadOwner): number =>
-        2 * Number(node === peers.self.id || peers.isTrusted(node)) + Number(pid === tid);
+      const rankOf = ({ pid }: ThreadOwner): number => Number(pid === tid);
       const [owner] = replies
         .map(({ node, pids }) => ({ node, pid: pids[index] ?? 0 }))
         .filter(({ pid }) => pid > 0)
         .sort((left, right) => rankOf(right) - rankOf(left));
       return owner === undefined ? notFound : ok(owner);
     });
-  }
-
-  /**
-   * Returns for each ID the node that gets a request first, which is normally the node that has assigned the ID. An
-   * untrusted node must not answer for a child of its guest that now runs on a trusted node, so such an ID
-   * costs a search of the cluster.
-   */
-  async findFirstNodes(ids: readonly number[]): Promise<(number | undefined)[]> {
-    const { peers } = this.agent;
-    const nodes = ids.map((id) => responsibleNodeOf(this.agent, id));
-    const doubtful = ids.flatMap((id, index) => (this.needsSearchFirst(id) ? { id, index } : []));
-    const searches = doubtful.length === 0 ? [] : await this.resolveInCluster(doubtful.map(({ id }) => id));
-    for (const [position, { index }] of doubtful.entries()) {
-      const search = searches[position];
-      const node = search?.ok === true ? search.value?.node : undefined;
-      if (node !== undefined && peers.isTrusted(node)) nodes[index] = node;
-    }
-    return nodes;
-  }
-
-  /** Returns whether `findFirstNodes` searches the cluster for this ID. */
-  needsSearchFirst(id: number): boolean {
-    const node = responsibleNodeOf(this.agent, id);
-    return node !== undefined && isForkedByGuest(id) && !this.agent.peers.isTrusted(node);
   }
 
   private processOf(tid: number): number {

@@ -7,10 +7,7 @@ const PID = localRange(1).low;
 const TIMEOUT = refuse('peer-timeout', { node: 'n2', from: 'n1', endpoint: 'n2:7700', seconds: 4 });
 
 /** Searches for PID on n1, which gets `replies` from n2 and n3. */
-function search(
-  replies: readonly unknown[],
-  { isReachable = true, untrustedNode = 0, ids = [PID] } = {},
-): Promise<unknown> {
+function search(replies: readonly unknown[], { isReachable = true, ids = [PID] } = {}): Promise<unknown> {
   const agent = {
     table: {
       refreshChanged: () => undefined,
@@ -22,7 +19,6 @@ function search(
     gossip: { failureDetector: { isReachable: () => isReachable } },
     peers: {
       self: { id: 1 },
-      isTrusted: (id: number) => id !== untrustedNode,
       otherNodes: [{ id: 2 }, { id: 3 }],
       call: (id: number) => replies[id - 2],
     },
@@ -34,16 +30,8 @@ test('reports the timeout of a living node, which may run the process', async ()
   expect(await search([TIMEOUT, ok({ pids: [0] })])).toEqual([TIMEOUT]);
 });
 
-test.each([
-  ['a dead', { isReachable: false }],
-  ['an untrusted', { untrustedNode: 2 }],
-])('reports an unknown ID if only %s node has not answered', async (_, options) => {
-  expect(await search([TIMEOUT, ok({ pids: [0] })], options)).toEqual([ok(undefined)]);
-});
-
-test("prefers a trusted node's answer", async () => {
-  const replies = [ok({ pids: [PID + 1] }), ok({ pids: [PID] })];
-  expect(await search(replies, { untrustedNode: 2 })).toEqual([ok({ node: 3, pid: PID })]);
+test('reports an unknown ID if only a dead node has not answered', async () => {
+  expect(await search([TIMEOUT, ok({ pids: [0] })], { isReachable: false })).toEqual([ok(undefined)]);
 });
 
 test("prefers a process to another node's thread with the same ID", async () => {

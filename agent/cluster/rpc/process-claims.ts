@@ -1,2 +1,0 @@
-// Re-exports a helper for thread-resolver.ts.
-export { isForkedByGuest } from '../../../proto/pid';
