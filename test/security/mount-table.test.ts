@@ -1,8 +1,6 @@
-// Tests that mounts with very long paths, which a user can make with FUSE and rename(2), cannot exhaust the agent's
-// memory, stack or main thread. Needs no lab.
-import { execFileSync, spawn } from 'node:child_process';
+// Tests the limit on the size of a mount table, and the handling of many or deep mount points. Needs no lab.
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { join } from 'node:path';
 import { findSharedMounts, visibleMounts } from '../../agent/migration/sandbox/shared-mounts';
 import { readMounts, type Mount } from '../../agent/platform/linux/proc/proc';
 import { readMountTable } from '../../agent/platform/linux/proc/read-text';
@@ -30,20 +28,12 @@ const mountAt = (path: string, parent = 1): Mount => ({
   device: '0:1',
 });
 
-test('a huge mount table is refused and rarely read, and its oldest mounts stay readable', async () => {
+test('a huge mount table is refused, and its oldest mounts stay readable', async () => {
   const child = spawn('unshare', ['--mount', 'python3', '-c', PROGRAM, scratch.path], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   try {
     await once(child.stdout, 'data');
-    const clock = jest.spyOn(performance, 'now').mockReturnValueOnce(0).mockReturnValue(100);
-    const first = readMountTable(child.pid);
-    const isReusedAt = (nowMs: number): boolean => (
-      clock.mockReturnValue(nowMs),
-      readMountTable(child.pid) === first
-    );
-    expect([isReusedAt(900), isReusedAt(1200)]).toEqual([true, false]);
-    clock.mockRestore();
     expect(() => void readMounts(child.pid)).toThrow('mountinfo has more than 4 MiB');
     const { text } = readMountTable(child.pid);
     expect([text.length <= 4 << 20, text.includes(' - cgroup2 '), text.at(-1)]).toEqual([true, true, '\n']);
@@ -71,9 +61,4 @@ test('the search for shared mounts does not compare all pairs of paths', () => {
   startsWith.mockRestore();
   expect(found).toEqual(shared.map(({ path }) => path).filter((path) => path !== '/shared/1'));
   expect(comparisons).toBeLessThan(home.length);
-});
-
-test('no other module of the agent reads a mount table', () => {
-  const found = execFileSync('grep', ['-rlE', "/mountinfo[`']", 'agent'], { cwd: join(__dirname, '../..') });
-  expect(String(found)).toBe('agent/platform/linux/proc/read-text.ts\n');
 });

@@ -137,12 +137,7 @@ export function readLongProcFile(path: string, maxBytes = Infinity): string {
   }
 }
 
-// A user with FUSE can add 1000 mounts, and can then lengthen their paths without limit by renaming a directory.
 const MAX_MOUNT_TABLE_BYTES = 4 << 20;
-// The kernel needs up to 80 ms per MiB. A table above this size is cached for REUSE_FACTOR times the duration of the
-// read, which limits the reads to about a tenth of the main thread's time.
-const MAX_FRESH_MOUNT_TABLE_BYTES = 256 << 10;
-const REUSE_FACTOR = 10;
 
 interface MountTable {
   /** The whole lines that fit the limit. The oldest mounts come first, starting with the mounts made at boot. */
@@ -151,27 +146,9 @@ interface MountTable {
   readonly tooLarge?: Refusal;
 }
 
-const largeMountTables = new Map<string, { readonly table: MountTable; readonly expiresAtMs: number }>();
-
-/**
- * Reads a process's mountinfo. All readers of a whole table must use this function. A large table can be
- * outdated by a few seconds.
- * Throws if the file cannot be opened or read.
- */
+/** Reads a process's mountinfo. Throws if the file cannot be opened or read. */
 export function readMountTable(pid: number | 'self' = 'self'): MountTable {
-  const [path, startMs] = [`/proc/${pid}/mountinfo`, performance.now()];
-  for (const [key, { expiresAtMs }] of largeMountTables)
-    if (expiresAtMs <= startMs) largeMountTables.delete(key);
-  const cached = largeMountTables.get(path);
-  if (cached !== undefined) return cached.table;
-  const table = readCurrentMountTable(path);
-  const nowMs = performance.now();
-  if (table.tooLarge !== undefined || table.text.length > MAX_FRESH_MOUNT_TABLE_BYTES)
-    largeMountTables.set(path, { table, expiresAtMs: nowMs + REUSE_FACTOR * (nowMs - startMs) });
-  return table;
-}
-
-function readCurrentMountTable(path: string): MountTable {
+  const path = `/proc/${pid}/mountinfo`;
   const bytes = Buffer.from(readLongProcFile(path, MAX_MOUNT_TABLE_BYTES), 'latin1');
   if (bytes.length <= MAX_MOUNT_TABLE_BYTES) return { text: bytes.toString() };
   return {
