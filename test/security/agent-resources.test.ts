@@ -1,7 +1,7 @@
 // Tests that input from a local user cannot multiply the agent's work, end the agent, or
 // raise a memory limit. The tests call the modules directly, and need no lab.
 import { EventEmitter, once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { changeImage, readImage } from '../../agent/platform/criu/image-format';
@@ -98,15 +98,6 @@ test('samples a chain of nested processes in linear time', () => {
   expect(treeSizes).toEqual(Array.from({ length: 32 }, (_none, index) => 32 - index));
 });
 
-test('reads the limits of only the outermost cgroups', () => {
-  let path = directory;
-  for (let level = 0; level < 100; level += 1) {
-    mkdirSync((path = join(path, 'a')));
-    writeFileSync(join(path, 'pids.max'), '50\n');
-  }
-  expect(new Cgroups().limitsAt(path)?.shared).toHaveLength(16);
-});
-
 test('writes no edited image that exceeds the size limit', () => {
   writeFileSync(join(directory, 'files.img'), 'small');
   expect(() => changeImage(directory, 'files.img', () => Buffer.alloc(17 << 20))).toThrow('size limit');
@@ -128,12 +119,4 @@ test('lowers the memory limit again when post-copy has finished', () => {
 test("lays out krgview's bricks for any demand that a node reports", () => {
   const positions = stack(Array<number>(1000).fill(1e12), 1);
   expect(Math.max(...positions.map(({ row, rowSpan }) => row + rowSpan))).toBeLessThanOrEqual(2048);
-});
-
-test('checks only the outer levels of a deeply nested cgroup for a freeze', () => {
-  const cgroups = new Cgroups();
-  const read = jest.spyOn(Cgroups, 'isFrozenItself');
-  cgroups.isFrozenOrUnderFrozen(cgroups.path(`${'d/'.repeat(1500)}leaf`));
-  expect(read).toHaveBeenCalledTimes(17);
-  read.mockRestore();
 });
