@@ -104,7 +104,7 @@ export interface PeerAnswer extends Accounts {
 }
 
 /** Why a node that completed the TLS handshake gave no answer. */
-export type CallFailure = 'rejected' | 'unsupported' | 'no-answer' | 'invalid-answer';
+export type CallFailure = 'rejected' | 'no-answer' | 'invalid-answer';
 
 /** The result of examining another node. Either `failure` or `answer` is set. */
 export interface PeerFacts {

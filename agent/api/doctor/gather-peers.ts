@@ -24,8 +24,6 @@ const CALL_TIMEOUT_MS = 2 * PROBE_TIMEOUT_MS + 2000;
 const MAX_CONCURRENT_CALLS = 52;
 const MAX_REPLY_BYTES = 512 << 10;
 const GRPC_HEADER_BYTES = 5;
-// UNIMPLEMENTED and PERMISSION_DENIED, with which an older agent answers an unknown method.
-const UNSUPPORTED_STATUSES = ['12', '7'];
 const DIAGNOSE_PATH = '/krg.Peer/Diagnose';
 
 type Limiter = <T>(work: () => Promise<T>) => Promise<T>;
@@ -105,9 +103,6 @@ function callDiagnose(socket: TLSSocket): Promise<PeerAnswer | CallFailure> {
       te: 'trailers',
     });
     let reply = Buffer.alloc(0);
-    stream.on('response', (headers) => {
-      if (UNSUPPORTED_STATUSES.includes(String(headers['grpc-status']))) resolve('unsupported');
-    });
     stream.on('data', (chunk: Buffer) => {
       if (reply.length + chunk.length > MAX_REPLY_BYTES) resolve('invalid-answer');
       else reply = Buffer.concat([reply, chunk]);

@@ -116,7 +116,6 @@ function explainFailure({ failure, port }: PeerFacts): Outcome | undefined {
       `this node's certificate is rejected by ${NODES}: a clock is wrong, the certificate has expired, or this node was removed from the cluster`,
       `Run \`krgadm doctor\` on ${NODES}, which measures the clock skew from that side.`,
     ),
-    unsupported: warning(`krg on ${NODES} is too old to be examined`, `Upgrade krg on ${NODES}.`),
     'no-answer': failed(`the agent on ${NODES} accepted the connection but did not answer`, doctorThere),
     'invalid-answer': failed(`the agent on ${NODES} sent an invalid answer`, doctorThere),
   };
