@@ -229,7 +229,10 @@ test.each([
     "--network home requires --files home: a command that uses a node's files also uses that node's network; see krgrun --help",
   ],
   ['--best', 'missing command; see krgrun --help'],
-  ['--allow-untrusted true', 'Drop the option; to keep the command off a node, use --deny NODES'],
+  [
+    '--allow-untrusted true',
+    '--allow-untrusted was removed, because all nodes of a cluster trust each other. Drop the option; to keep the command off a node, use --deny NODES; see krgrun --help',
+  ],
 ])('rejects krgrun %s', async (options, message) => {
   expect(await shell(`krgrun ${options}`)).toMatchObject({
     code: 2,
