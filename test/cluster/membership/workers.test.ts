@@ -36,9 +36,10 @@ test('the approval states the risk, and the node list shows the role', async () 
     /can act as every user whose process runs there.*not defend against a hostile member/,
   );
   expect(await lab.output('n1', ['krgadm', 'nodes'])).toMatch(/^n1 +online +1 .*\nn2 +online,worker +2 /m);
-  expect(await lab.output('n1', ['krgadm', 'nodes', '--json'])).toMatch(
-    /"untrusted": ?false,\s*"worker": ?true/,
-  );
+  expect(JSON.parse(await lab.output('n1', ['krgadm', 'nodes', '--json']))).toMatchObject([
+    { worker: false, untrusted: false },
+    { worker: true, untrusted: false },
+  ]);
 });
 
 test("a worker runs a user's program with no further setting, and lets the program return", async () => {
