@@ -2,6 +2,7 @@
 // built and runs in a lab, with the home node n1 and the untrusted node n2. Then both nodes lose power, and n1 comes
 // back with this build.
 import { eventually } from '../helpers/eventually';
+import { parseJoinCommand } from '../helpers/join-command';
 import { startLab, type Lab } from '../helpers/lab';
 import { pathOfBuild, releasedBuild } from '../helpers/released-builds';
 import type { CommandResult } from '../helpers/running';
@@ -25,8 +26,8 @@ const bash = (prefix: readonly string[], script: string): string[] => [
   '-c',
   script,
 ];
-const run = (prefix: readonly string[], script: string, node = 'n1'): Promise<string> =>
-  lab.output(node, bash(prefix, script), { cwd: '/', timeoutMs: 90_000 });
+const run = (prefix: readonly string[], script: string): Promise<string> =>
+  lab.output('n1', bash(prefix, script), { cwd: '/', timeoutMs: 90_000 });
 const tryAs = (prefix: readonly string[], script: string): Promise<CommandResult> =>
   lab.exec('n1', bash(prefix, script), { cwd: '/' });
 const succeeds = (prefix: readonly string[], script: string): Promise<unknown> =>
@@ -60,13 +61,14 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 2, bare: true });
   await lab.output('n1', ['sh', '-c', `useradd -m -u 4321 anna && install -d -o anna ${WORK}`]);
   await lab.output('n2', ['mkdir', WORK]);
-  const token = await run(
+  const output = await run(
     oldBuild,
     `krgadm init >/dev/null && krgadm cluster stop >/dev/null
     sed -i '/^\\[untrusted]/,/^$/s/^# mode = .*/mode = "round-trip"/' /etc/krg/krg.toml
     kill -HUP $(pgrep -ox krgd) && krgadm token create --untrusted`,
   );
-  await run(oldBuild, /krgadm join .*krg1\S+/.exec(token)?.[0] ?? 'false', 'n2');
+  const { argv, token } = parseJoinCommand(output);
+  await lab.output('n2', ['env', ...oldBuild, ...argv], { stdin: token, cwd: '/', timeoutMs: 90_000 });
   await succeeds([...oldBuild, ...AS_ANNA], 'krgrun --allow-untrusted --node n2 true');
   await writeCheckpoint('on the untrusted node', []);
   await writeCheckpoint('in a sandbox at home', ['n1']);
@@ -76,7 +78,8 @@ beforeAll(async () => {
   await lab.kill('n2');
   await lab.kill('n1');
   await lab.boot('n1');
-  await succeeds([], 'krgadm nodes del --force n2');
+  await succeeds([], 'krgadm nodes');
+  await tryAs([], 'krgadm nodes del --force -n 2');
   await run(AS_ANNA, 'touch go');
 }, 1_800_000);
 afterAll(() => lab.stop());
@@ -111,7 +114,7 @@ test.each(['tainted', 'marked'])(
   'a %s job waits until its user confirms',
   async (name) => {
     const pid = pids.get(name) ?? '';
-    await succeeds([], `krgadm jobs | grep -F 'restart --confirm ${pid}'`);
+    await succeeds([], `krgadm jobs --json | grep -F 'restart --confirm ${pid}' || { krgadm jobs; false; }`);
     expect((await tryAs(AS_ANNA, `restart ${pid} </dev/null`)).stderr).toMatch(WHY);
     expect((await tryAs([], `test -d ${name}`)).code).toBe(1);
     expect(await run(AS_ANNA, `restart --confirm ${pid}`)).toContain('restarts in the background');

@@ -199,7 +199,7 @@ test('validates all changes of one command together', () => {
     { setName: 'permitted', spec: '-CAN_MIGRATE' },
     { setName: 'inheritablePermitted', spec: '-CAN_MIGRATE' },
   ]);
-  expect(dropped).toMatchObject({ ok: true, value: { permitted: 0o51065, inheritablePermitted: 0o51065 } });
+  expect(dropped).toMatchObject({ ok: true, value: { permitted: 0o11065, inheritablePermitted: 0o11065 } });
 });
 
 test('refuses to restore or use a capability that was dropped from the permitted set', () => {
