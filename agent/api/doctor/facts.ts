@@ -4,7 +4,6 @@ import type { CriuRange } from '../../../proto/criu-versions';
 import type { ConnectionFailure } from '../../../proto/connection-failure';
 import type { DoctorRequest, Finding } from '../../../proto/doctor-report';
 import type { Refusal } from '../../../proto/errors';
-import type { CacheProblem } from '../../migration/sandbox/server-caches';
 import type { Config } from '../../platform/config/config';
 import type { FlockDetection } from '../../platform/linux/guest-namespace';
 
@@ -79,8 +78,6 @@ export interface MachineFacts extends DoctorRequest {
   };
   /** Undefined if cgroup v2 is not mounted. */
   readonly cgroups: { readonly mount: string; readonly isWritable: boolean } | undefined;
-  /** Why the agent cannot bound the caches of restricted file servers. Undefined unless the caller is root. */
-  readonly cacheProblem?: CacheProblem | undefined;
   readonly config: ConfigFacts;
   readonly ports: readonly PortFacts[];
   /** Undefined without a valid configuration, and an error message if the files cannot be used. */
