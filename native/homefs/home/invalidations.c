@@ -133,7 +133,7 @@ bool track_negative_entry(uint32_t directory, const char *name) {
                               &state->negative_entries[state->next_negative_entry++ % MAX_NEGATIVE_ENTRIES],
                           evicted = *slot;
     slot->directory = directory;
-    strcpy(slot->name, name);
+    memcpy(slot->name, name, strlen(name) + 1);
     pthread_mutex_unlock(&negative_entry_lock);
     if (evicted.directory != 0) invalidate_entry(evicted.directory, evicted.name);
     return true;
