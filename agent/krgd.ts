@@ -4,7 +4,7 @@
 //
 // With --user, krgd runs as a rootless agent. A rootless agent serves one user and runs only tasks:
 // JavaScript programs that migrate by serializing their own state.
-import { renameSync, statSync } from 'node:fs';
+import fs, { renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { format } from 'node:util';
 import { setLogger } from '@grpc/grpc-js';
@@ -57,8 +57,7 @@ async function main(values: {
   const upgrade = planUpgrade(liveConfig.value, isRootless);
   if (!upgrade.ok) return fail(upgrade.error.message, 2);
   if (values.check) return void process.stdout.write(`${file} is valid\n${describeUpgrade(upgrade.value)}`);
-  const loss = isRootless ? undefined : whyUpgradeLosesProcesses(liveConfig.value.config.paths.state);
-  if (loss !== undefined) return fail(formatRefusal(loss), 2);
+  exitIfProcessesWouldBeLost(liveConfig.value);
   const status = `${liveConfig.value.config.node.name} is ready`;
   let isServing = false;
   let hasChanged = false;
@@ -95,6 +94,12 @@ async function main(values: {
   isServing = true;
   if (hasChanged) liveConfig.value.reload(); // SIGHUP arrived during startup
   manager.ready(status);
+}
+
+// A restart cannot help, because only the previous version can serve those processes. A rootless agent has none.
+function exitIfProcessesWouldBeLost({ config }: LiveConfig): void {
+  const loss = whyUpgradeLosesProcesses(fs, config.paths.state);
+  if (loss !== undefined) fail(formatRefusal(loss), 2);
 }
 
 // A rejection ends one background operation, often one that a peer or a user has caused. Node.js would end the

@@ -1,6 +1,6 @@
 // Ends the idle helpers that an agent with another helper protocol has left running, so that this agent adopts none
 // of them. The state afterward resembles that after a reboot.
-import { rmSync } from 'node:fs';
+import fs, { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
@@ -25,8 +25,8 @@ const POLL_INTERVAL_MS = 20;
  * @throws {RefusalError} if processes still depend on the other helpers
  */
 export async function retireOtherHelpers({ run, state }: Config['paths']): Promise<void> {
-  if (hasCurrentHelpers(state)) return;
-  const refusal = whyUpgradeLosesProcesses(state);
+  if (hasCurrentHelpers(fs, state)) return;
+  const refusal = whyUpgradeLosesProcesses(fs, state);
   if (refusal !== undefined) throw new RefusalError(refusal);
   // All sandboxes end with the guest namespace.
   const init = findGuestInit(run);

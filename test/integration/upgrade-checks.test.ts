@@ -2,7 +2,7 @@
 // and a recording stand-in for systemctl, and the check of the agent and `krgadm install`.
 import { spawn, spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { HELPER_PROTOCOL_FILE, whyUpgradeLosesProcesses } from '../../proto/dependent-processes';
@@ -51,12 +51,12 @@ test.each(['homes', 'guests', 'frozen', 'following', 'waiting'])(
       status: 1,
       stderr: expect.stringMatching(/^ {2}65602 \(make\) [^]*krgadm nodes drain/m) as string,
     });
-    expect(whyUpgradeLosesProcesses(state)?.message).toContain('65602 (make)');
+    expect(whyUpgradeLosesProcesses(fs, state)?.message).toContain('65602 (make)');
     expect(preinst('install').status).toBe(0);
 
     write(`run/krg/state/${HELPER_PROTOCOL_FILE}`, `${HELPER_PROTOCOL}\n`);
     expect(preinst()).toMatchObject({ status: 0, stderr: '' });
-    expect(whyUpgradeLosesProcesses(state)).toBeUndefined();
+    expect(whyUpgradeLosesProcesses(fs, state)).toBeUndefined();
     expect(systemctlCalls()).toBe('');
   },
 );

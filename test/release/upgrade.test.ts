@@ -5,7 +5,6 @@ import { PLAIN_PATH } from '../../lab/environment';
 import { eventually } from '../helpers/eventually';
 import { parseJoinCommand } from '../helpers/join-command';
 import { startLab, type Lab } from '../helpers/lab';
-import { refusalText } from '../helpers/refusal-matchers';
 import { buildPackage, releasedPackage } from '../helpers/released-builds';
 import type { CommandResult, TestProcess } from '../helpers/running';
 import { scratchDirectory } from '../helpers/scratch';
@@ -56,8 +55,9 @@ beforeAll(async () => {
   const oldPackage = releasedPackage('2bfda3876');
   newPackage = buildPackage(join(__dirname, '../..'), scratch.path);
   lab = await startLab({ nodes: NODES.length, bare: true, scratch: 'everywhere' });
-  // Otherwise each dpkg call runs mandb.
-  const prepare = `rm -f /var/lib/man-db/auto-update; useradd -m -u 4321 anna && ${install(oldPackage)}`;
+  // The packages run /usr/bin/node, which may be too old. With auto-update, each dpkg call would run mandb.
+  const prepare = `[ /usr/bin/node -ef ${process.execPath} ] || ln -sf ${process.execPath} /usr/bin/node
+    rm -f /var/lib/man-db/auto-update; useradd -m -u 4321 anna && ${install(oldPackage)}`;
   await Promise.all(NODES.map((node) => run(node, prepare)));
   const { argv, token } = parseJoinCommand(await run('n1', 'krgadm init'));
   await run('n2', argv.join(' '), token);
@@ -109,7 +109,7 @@ test('exchanges no work between the two versions, and says so on both nodes', as
     migrate $! ${node}; status=$?; kill $! && exit $status`;
   for (const script of [launch, migrate]) {
     const [toOld, toNew] = [await attempt('n2', script('n1')), await attempt('n1', script('n2'))];
-    expect(toOld.stderr).toMatch(refusalText('protocol-mismatch', 'n2 and n1'));
+    expect(toOld.stderr).toMatch(/n2 and n1 exchange no work/);
     expect(toNew.stderr).toMatch(/newer krg with protocol 2, and exchanges no work/);
     expect([toOld.code, toNew.code]).not.toContain(0);
     expect(toOld.stdout + toNew.stdout).toBe('');
@@ -124,7 +124,7 @@ test('keeps the configuration, members, history and checkpoints, and migrates ag
   await waitFor('n1', `ps -o stat= -p ${helpers.join()} | grep -v Z`, /^$/);
   await waitFor('n1', 'krgadm nodes', /n1 .* online[^]*n2 .* online/);
   expect(await run('n1', 'cat /etc/krg/krg.toml')).toContain('# a note by the administrator');
-  expect(await run('n1', 'krgadm scheduler')).toMatch(/automatic-user-\S+ +opt-in/);
+  expect(await run('n1', 'krgadm scheduler')).toMatch(/automatic-user-\S+ .*opt-in/);
   expect(await run('n1', 'krgadm history --user anna')).toMatch(/anna .* 42\b/);
   expect(await run('n1', `touch /srv/restarted; ${AS_ANNA} restart ${checkpointPid}`)).toBe('done');
 

@@ -1,7 +1,7 @@
 // `krgadm install` and `krgadm uninstall`: add or remove the files that a machine needs to become a node
 // (CRIU, systemd units, manual pages and shell completion).
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, readdirSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs';
+import fs, { cpSync, existsSync, readdirSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { withAgent } from '../connection';
 import { CA_KEY, confirmKeyDeletion } from './ca-key';
@@ -62,7 +62,7 @@ export async function install(options: InstallOptions, terminal: Terminal): Prom
 async function installUnder(root: string, options: InstallOptions, terminal: Terminal): Promise<number> {
   if (root === '/' && process.geteuid?.() !== 0)
     return reportRefusal(refusal('install-needs-root'), terminal);
-  const obstacle = whyUpgradeLosesProcesses(underRoot(root, `${RUN}/state`));
+  const obstacle = whyUpgradeLosesProcesses(fs, underRoot(root, `${RUN}/state`));
   if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
   const previous = readManifest(root);
   if (!previous.ok) return reportRefusal(previous.error, terminal);
@@ -168,7 +168,7 @@ async function prepareRemoval(terminal: Terminal): Promise<number> {
 }
 
 async function findUninstallObstacle(root: string): Promise<Refusal | undefined> {
-  const dependents = describeDependents(underRoot(root, `${RUN}/state`));
+  const dependents = describeDependents(fs, underRoot(root, `${RUN}/state`));
   if (dependents.length > 0)
     return refusal('uninstall-processes-remain', { processes: dependents.join(', ') });
   const isRunning = root === '/' && !hasSystemd() && (await isServing());
