@@ -21,7 +21,6 @@
 #include "deputy/checkpoints.h"
 #include "deputy/confinement.h"
 #include "deputy/locks.h"
-#include "lib/append-mode.h"
 #include "lib/clock.h"
 #include "lib/control.h"
 #include "lib/deputy-plan.h"
@@ -35,6 +34,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -172,13 +172,6 @@ static void handle_leader(struct deputy *deputy, const struct frame *frame) {
     free_control(leader);
 }
 
-static void handle_keep_append(struct deputy *deputy, const struct frame *frame) {
-    KeepAppend *request = UNPACK(keep_append, frame);
-    if (request != NULL && request->channel < MAX_CHANNELS)
-        deputy->keep_append_mask |= UINT64_C(1) << request->channel;
-    free_control(request);
-}
-
 static void handle_node_silent(struct deputy *deputy, const struct frame *frame) {
     LocalSignals *signals = UNPACK(local_signals, frame);
     if (signals != NULL) deputy->local_signals = signals->mask;
@@ -210,7 +203,6 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
     case FRAME_TTY: home_tty_handle(&deputy->tty, frame); break;
     case FRAME_STOPPED: handle_stopped(deputy, frame); break;
     case FRAME_LEADER: handle_leader(deputy, frame); break;
-    case FRAME_KEEP_APPEND: handle_keep_append(deputy, frame); break;
     case FRAME_EXIT: handle_exit(deputy, frame); break;
     case FRAME_DEMAND: handle_demand(deputy, &reader); break;
     case FRAME_WATCH_GROUP:
@@ -220,7 +212,6 @@ static void handle_deputy_frame(struct relay *relay, const struct frame *frame) 
     case FRAME_HOLDER_TIMEOUT: handle_holder_timeout(deputy, frame); break;
     case FRAME_QUIT: deputy->is_tree_lost = true; break;
     case FRAME_CHECKPOINT: handle_checkpoint(deputy, frame); break;
-    case FRAME_OFFSET: home_files_handle_offset(&relay->streams, frame); break;
     default: break;
     }
 }
@@ -229,6 +220,7 @@ static void handle_peer_hello(struct relay *relay, uint32_t last_signal_seq) {
     struct deputy *deputy = deputy_of(relay);
     signals_relink(&deputy->signals, last_signal_seq);
     deputy->local_signals = 0;
+    memset(deputy->reported_offsets, -1, sizeof deputy->reported_offsets);
     deputy->tty.update_due = true;
 }
 
@@ -237,6 +229,23 @@ static const struct channel *find_failed_file(const struct streams *streams) {
     for (int i = 0; i < streams->count; i++)
         if (streams->channels[i].file_error != 0) return &streams->channels[i];
     return NULL;
+}
+
+/* Sends OFFSET for a shared file whose offset has moved, so that the guest's offset follows before the next
+ * event. */
+static void report_moved_offsets(struct deputy *deputy) {
+    const struct streams *streams = &deputy->relay.streams;
+    const struct channel *moved = NULL;
+    unsigned char payload[2];
+    for (const struct channel *at = streams->channels; at < streams->channels + streams->count; at++) {
+        if (at->kind != KIND_FILE) continue;
+        const off_t offset = lseek(at->io.fd, 0, SEEK_CUR);
+        if (offset != deputy->reported_offsets[at->id]) moved = at;
+        deputy->reported_offsets[at->id] = offset;
+    }
+    if (moved == NULL) return;
+    write_u16(payload, moved->id);
+    queue_frame(&deputy->relay.connection, FRAME_OFFSET, payload, sizeof payload, NULL, 0);
 }
 
 static void send_before_data(struct relay *relay) {
@@ -253,6 +262,7 @@ static void send_before_data(struct relay *relay) {
         deputy->status_sent = true;
     }
     request_checkpoint_if_full(deputy);
+    if (may_send(&relay->streams) && !deputy->guest_exited) report_moved_offsets(deputy);
     /* Send the terminal state first, so that the guest is in the foreground when SIGCONT arrives. */
     home_tty_send(&deputy->tty, relay);
     signals_send(&deputy->signals, relay);
@@ -399,7 +409,6 @@ int main(int argc, char **argv) {
     reserve_descriptors(plan);
     open_channels(streams, plan);
     free_control(plan); /* the deputy has the program's memory limits, which may be tight */
-    home_files_prepare(streams);
     home_tty_prepare(&deputy.tty, streams);
     streams->ready = true;
     relay_prepare(&deputy.relay, &ROLE, listen_with_retry(), pid);
@@ -468,10 +477,7 @@ static pid_t fork_stream_holder(struct deputy *deputy) {
         nanosleep(&delay, NULL);
         child = fork();
     }
-    if (child != 0) {
-        deputy->keep_append_mask = UINT64_MAX; /* the guest's children may keep writing */
-        return child;
-    }
+    if (child != 0) return child;
     prctl(PR_SET_NAME, "krg-deputy");
     deputy->is_stream_holder = true;
     deputy->guest_exited = false;
@@ -511,42 +517,9 @@ void exit_if_done(struct deputy *deputy) {
         relay_send(&deputy->relay);
     }
     if (holder == 0) return;
-    home_files_finish(deputy);
     int status = (int)deputy->exit_status;
     if (WIFSIGNALED(status)) exit_by_signal(WTERMSIG(status));
     /* The guest has taken a failed write for a success, or a failed read for the end of the file. */
     if (WEXITSTATUS(status) == 0 && find_failed_file(&deputy->relay.streams) != NULL) _exit(EXIT_FAILURE);
     _exit(WEXITSTATUS(status));
-}
-
-/*
- * Regular files whose open file description the program shares with other processes at home. These functions
- * leave the file offset where those processes expect it after the guest exits.
- */
-
-static bool is_shared_file(const struct channel *channel) {
-    return channel->kind == KIND_FILE && channel->shared && channel->io.fd >= 0;
-}
-
-void home_files_prepare(struct streams *streams) {
-    for (int i = 0; i < streams->count; i++)
-        if (is_shared_file(&streams->channels[i])) set_append(streams->channels[i].io.fd, true);
-}
-
-void home_files_handle_offset(struct streams *streams, const struct frame *frame) {
-    struct reader reader = make_reader(frame->payload, frame->size);
-    struct channel *channel = find_channel(streams, read_u16(&reader));
-    uint64_t offset = read_u64(&reader);
-    if (!reader.ok || channel == NULL || channel->kind != KIND_FILE || channel->shared) return;
-    lseek(channel->io.fd, (off_t)offset, SEEK_SET);
-}
-
-void home_files_finish(struct deputy *deputy) {
-    const struct streams *streams = &deputy->relay.streams;
-    for (int i = 0; i < streams->count; i++) {
-        const struct channel *channel = &streams->channels[i];
-        if (!is_shared_file(channel)) continue;
-        lseek(channel->io.fd, 0, SEEK_END);
-        if ((deputy->keep_append_mask >> channel->id & 1) == 0) set_append(channel->io.fd, false);
-    }
 }

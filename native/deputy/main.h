@@ -37,11 +37,7 @@ struct deputy {
      */
     uint32_t replayed_generation;
     bool checkpoint_requested;
-    /*
-     * One bit per channel ID: leave O_APPEND set on exit, because other remote processes still write to the
-     * file.
-     */
-    uint64_t keep_append_mask;
+    off_t reported_offsets[MAX_CHANNELS]; /* of the shared files at the last OFFSET frame, by channel ID */
 };
 
 static inline struct deputy *deputy_of(struct relay *relay) {
@@ -57,26 +53,3 @@ void exit_if_done(struct deputy *deputy);
 
 /* Returns the milliseconds until exit_if_done() must run, or -1 for no timeout. */
 int exit_timeout_ms(const struct deputy *deputy);
-
-/*
- * The home_files functions maintain the offsets of regular files whose open file description the program
- * shares with other processes at home.
- */
-
-/*
- * Sets O_APPEND on each shared file. Local and remote writers have separate offsets, so both must write at
- * the end of the file. See lib/append-mode.h.
- */
-void home_files_prepare(struct streams *streams);
-
-/*
- * Handles an OFFSET frame: seeks the file to the guest's final position. Ignores a channel marked `shared`,
- * which home_files_prepare() has put in append mode.
- */
-void home_files_handle_offset(struct streams *streams, const struct frame *frame);
-
-/*
- * Call after the guest has exited. Seeks each shared file to its end, so that the next writer continues after
- * the guest's output, and clears O_APPEND unless remote writers remain.
- */
-void home_files_finish(struct deputy *deputy);

@@ -1,6 +1,7 @@
 /* krg-mappings, which inspects the shared mappings of processes for krg-homefs. See mapping-helper.h. */
 #include "homefs/mapping-helper.h"
 
+#include "homefs/protocol.h"
 #include "homefs/syscalls.h"
 #include "lib/daemon.h"
 #include "lib/privileges.h"
@@ -40,6 +41,7 @@ enum query_type {
     QUERY_WRITER,
     QUERY_CALL,
     QUERY_READER,
+    QUERY_TRANSFER,
     REPORT_FAULT,
     REPORT_WRITE
 };
@@ -49,6 +51,7 @@ struct query {
     uint32_t serial, type, pid, answer;
     uint64_t subject; /* from the remote end: an inode number; from the home end: an address in `pid` */
     uint64_t opener;  /* the PID for QUERY_OPENER and QUERY_WRITER */
+    bool is_write;    /* for QUERY_TRANSFER */
 };
 
 /* A line of /proc/PID/maps. */
@@ -304,25 +307,52 @@ static bool answer_remote_end(const struct query *query, uid_t uid) {
 }
 
 /*
- * Returns the result for find_system_call(), and stores the call's first three arguments. The arguments never
+ * Returns the result for find_system_call(), and stores the call's first four arguments. The arguments never
  * leave the helper.
  */
-static int read_system_call(uint32_t thread, uid_t uid, uint64_t arguments[3]) {
+static int read_system_call(uint32_t thread, uid_t uid, uint64_t arguments[4]) {
     char path[32], text[256];
     int number = CALL_UNKNOWN; /* the text is "running" */
     snprintf(path, sizeof path, "/proc/%u/syscall", thread);
     if (read_status_field(thread, "\nUid:") != (long)uid || read_text(path, text, sizeof text) <= 0)
         return NO_CALL;
-    sscanf(text, "%d %" SCNx64 " %" SCNx64 " %" SCNx64, &number, &arguments[0], &arguments[1], &arguments[2]);
+    sscanf(text, "%d %" SCNx64 " %" SCNx64 " %" SCNx64 " %" SCNx64, &number, &arguments[0], &arguments[1],
+           &arguments[2], &arguments[3]);
     return number;
+}
+
+/* Returns the TRANSFER_* flags for the reading or the writing half of a call. */
+static int classify_transfer(int number, const uint64_t arguments[4], bool is_write) {
+    enum { SPLICES = TRANSFER_USES_OFFSET | TRANSFER_SPLICES };
+    /* No 64-bit call with one of these numbers of the 32-bit calls reads or writes a file. */
+    enum { I386_PREAD = 180, I386_PWRITE = 181, I386_PREADV = 333, I386_PWRITEV = 334 };
+    switch (number) {
+    case CALL_UNKNOWN: return CALL_UNKNOWN;
+    case SYS_pread64:
+    case SYS_pwrite64:
+    case SYS_preadv:
+    case SYS_pwritev:
+    case SYS_io_submit:
+    case I386_PREAD:
+    case I386_PWRITE:
+    case I386_PREADV:
+    case I386_PWRITEV: return 0;
+    case SYS_preadv2:
+    case SYS_pwritev2: return arguments[3] == UINT64_MAX ? TRANSFER_USES_OFFSET : 0;
+    case SYS_sendfile: return is_write || arguments[2] == 0 ? SPLICES : 0;
+    case SYS_splice:
+    case SYS_copy_file_range: return arguments[is_write ? 3 : 1] == 0 ? SPLICES : 0;
+    default: return TRANSFER_USES_OFFSET;
+    }
 }
 
 static int answer_call_query(const struct query *query, uid_t uid) {
     /* The C library defines O_LARGEFILE as 0, but musl and Rust pass the kernel's value. */
     static const uint32_t HARMLESS_FLAGS = O_CLOEXEC | O_NOCTTY | O_NOFOLLOW | O_NONBLOCK | 0100000;
-    uint64_t arguments[3] = {0};
+    uint64_t arguments[4] = {0};
     int number = read_system_call(query->pid, uid, arguments);
     if (query->type == QUERY_CALL) return number;
+    if (query->type == QUERY_TRANSFER) return classify_transfer(number, arguments, query->is_write);
     uint32_t flags = (uint32_t)arguments[number == SYS_open ? 1 : 2];
     return (number == SYS_open || number == SYS_openat) && (flags & ~HARMLESS_FLAGS) == O_RDONLY;
 }
@@ -341,7 +371,8 @@ static _Noreturn void run_helper(int endpoint, bool is_home, uid_t uid) {
     close_all_except(STDIN_FILENO, &endpoint, 1);
     if (!switch_credentials(&HELPER_USER, capabilities) || !allow_mapping_helper_syscalls(is_home)) _exit(1);
     while (read(endpoint, &query, sizeof query) == (ssize_t)sizeof query) {
-        if (!is_home && (query.type == QUERY_CALL || query.type == QUERY_READER))
+        if (!is_home &&
+            (query.type == QUERY_CALL || query.type == QUERY_READER || query.type == QUERY_TRANSFER))
             query.answer = (uint32_t)answer_call_query(&query, uid);
         else query.answer = is_home ? answer_home_end(&query, uid) : answer_remote_end(&query, uid);
         if (write(endpoint, &query, sizeof query) < 0) break;
@@ -404,6 +435,18 @@ int find_system_call(uint32_t thread) {
 
 bool is_opening_for_reading(uint32_t thread) {
     return query_helper((struct query){.type = QUERY_READER, .pid = thread}, false);
+}
+
+/* The thread has sent its request and is about to sleep, but may first have to wait for a CPU. */
+uint32_t find_transfer_flags(uint32_t thread, bool is_write) {
+    enum { MAX_ATTEMPTS = 20000, RETRY_DELAY_US = 50 };
+    const struct query query = {.type = QUERY_TRANSFER, .pid = thread, .is_write = is_write};
+    for (int attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+        const int flags = query_helper(query, TRANSFER_USES_OFFSET);
+        if (flags != CALL_UNKNOWN) return (uint32_t)flags;
+        usleep(RETRY_DELAY_US);
+    }
+    return TRANSFER_USES_OFFSET;
 }
 
 void report_mapping_conflict(uint32_t thread, uint64_t inode, bool is_write) {

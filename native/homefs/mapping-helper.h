@@ -2,7 +2,7 @@
  * krg-mappings, a helper process of each end of krg-homefs. FUSE does not report mmap(2), so the helper finds
  * shared writable mappings in /proc/PID/maps. Reading those files needs CAP_SYS_PTRACE, which the endpoints
  * must not have, because they parse data from other nodes. The helper accepts only fixed-size queries, and
- * each answer is one bit or the number of a system call, for which the helper reads /proc/PID/syscall.
+ * each answer is a few bits or the number of a system call, for which the helper reads /proc/PID/syscall.
  */
 #pragma once
 #include <stdbool.h>
@@ -41,6 +41,12 @@ int find_system_call(uint32_t thread);
  * O_PATH, O_DIRECTORY or O_NOATIME. Returns false if the call is unknown.
  */
 bool is_opening_for_reading(uint32_t thread);
+
+/*
+ * For the remote end: returns the TRANSFER_* flags (protocol.h) for a read or write of the thread. A call
+ * that cannot be inspected counts as read(2) or write(2).
+ */
+uint32_t find_transfer_flags(uint32_t thread, bool is_write);
 
 /*
  * For the remote end: explains on the standard error of the thread's process that the file belongs to another

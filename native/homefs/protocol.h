@@ -22,6 +22,13 @@ enum {
 /* Every FUSE node ID that the home end assigns is less than this limit. */
 enum { MAX_NODES = 1 << 20 };
 
+/* The lowest bits of a file handle are its slot in the home end's table. */
+enum { MAX_HANDLES = 1 << 16 };
+
+static inline uint32_t slot_of_handle(uint64_t handle) {
+    return (uint32_t)(handle % MAX_HANDLES);
+}
+
 /*
  * The remote end sends the first hello, and the home end echoes the hello. A reply with session 0 means that
  * a newer remote end has replaced this one. `invalidation_count` is the number of notifications that the
@@ -159,6 +166,13 @@ static inline int opens_program(uint32_t flags) {
  * file, so the sandbox must own the file first (home/mapped-files.h).
  */
 #define READ_FOR_MAPPING (1U << 30)
+
+/*
+ * Flags in fuse_read_in.read_flags and fuse_write_in.write_flags, set by the remote end for a shared file
+ * (home/shared-files.h). With TRANSFER_USES_OFFSET, the call uses and advances the file's offset.
+ * TRANSFER_SPLICES marks a call such as sendfile(2), which stores the offset only at its end, without a lock.
+ */
+enum { TRANSFER_USES_OFFSET = 1 << 28, TRANSFER_SPLICES = 1 << 27 };
 
 /* The error for a page fault on another node's file, and for a writeback of bytes that another node changed.
  */

@@ -17,6 +17,9 @@ enum lock_kind {
      * request. krg-locks releases the locks when the last copy of the socket is closed.
      */
     LOCK_KIND_PROCESS,
+    /* No lock, but a description whose offset the tree `pid` shares with the home node. `id` is the channel.
+     */
+    LOCK_KIND_SHARED_FILE,
 };
 
 /*

@@ -2,7 +2,7 @@
  * Creates the local ends of the shim's channels, and hands their state over when the guest migrates again.
  *
  * The shim is the parent of a migrated process tree (the guest) on the remote node. A channel is a pipe,
- * socket or terminal that the shim relays to the home node, or a shared file whose offset the shim reports.
+ * socket or terminal that the shim relays to the home node, or a shared file (offset-keeper.h).
  * The shim keeps one end of each pipe, socket and terminal, and the guest gets the other end. The plan
  * (plan.h) lists the channels, as the agent sent them in the PLAN and START frames.
  */
@@ -13,6 +13,7 @@
 #include "lib/root-opened-file.h"
 #include "shim/guest-proc.h"
 #include "shim/monitor-calls.h"
+#include "shim/offset-keeper.h"
 #include "shim/socket-ends.h"
 
 #include <errno.h>
@@ -73,6 +74,9 @@ static bool open_files(struct ends *ends, const struct plan *plan) {
 }
 
 bool make_ends(struct ends *ends, const struct plan *plan, struct streams *streams) {
+    int files[MAX_CHANNELS];
+    memset(files, -1, sizeof files);
+    if (plan->files_address != NULL && !receive_shared_files(plan, files)) return false;
     for (int i = 0; i < plan->channel_count; i++) {
         const struct planned_channel *planned = &plan->channels[i];
         struct guest_end *end = &ends->guest_ends[ends->count];
@@ -88,7 +92,12 @@ bool make_ends(struct ends *ends, const struct plan *plan, struct streams *strea
             close_channel(channel);
             continue;
         }
-        if (planned->kind == KIND_FILE) continue; /* CRIU reopens the file by path */
+        if (planned->kind == KIND_FILE) {
+            /* On a remote node, the guest has no end, and opens the file by path. */
+            if (files[planned->id] >= 0)
+                *end = (struct guest_end){.fd = files[planned->id], .target_fd = planned->fd};
+            continue;
+        }
         end->fd = make_end(ends, channel, planned, plan->criu.sandbox_holder);
         if (end->fd < 0) return false;
         end->target_fd = planned->fd;
@@ -156,21 +165,6 @@ size_t drain_unread(struct ends *ends, struct channel *channel, unsigned char *b
     }
     close(fd);
     return length;
-}
-
-void adopt_guest_files(const struct plan *plan, struct streams *streams) {
-    for (int i = 0; i < plan->channel_count; i++) {
-        const struct planned_channel *planned = &plan->channels[i];
-        if (planned->kind == KIND_FILE && planned->fd != CLOSED_BY_GUEST)
-            find_channel(streams, planned->id)->io.fd =
-                copy_descriptor(plan, planned->holder, planned->holder_fd);
-    }
-}
-
-void receive_guest_files(struct streams *streams) {
-    for (int i = 0; i < streams->count; i++)
-        if (streams->channels[i].kind == KIND_FILE)
-            streams->channels[i].io.fd = monitor_open_guest_end(&streams->channels[i]);
 }
 
 /*

@@ -1,7 +1,7 @@
 /*
  * The local ends of the shim's channels. The shim is the parent of a migrated process tree (the guest) on the
  * remote node. A channel is a pipe, socket or terminal that the shim relays to the home node, or a shared
- * file whose offset the shim reports. The shim keeps one end of each pipe, socket and terminal, and the guest
+ * file (offset-keeper.h). The shim keeps one end of each pipe, socket and terminal, and the guest
  * gets the other end. The plan (plan.h) lists the channels, as the agent sent them in the PLAN and START
  * frames.
  */
@@ -16,7 +16,7 @@
 #include <sys/types.h>
 
 struct guest_end {
-    int fd;        /* -1 for a closed channel or one of kind file, and once CRIU has its own copy */
+    int fd;        /* -1 for a closed channel or a file on homefs, and once CRIU has its own copy */
     int target_fd; /* the descriptor number in CRIU */
     dev_t device;  /* with `inode`, identifies this end among the guest's descriptors */
     ino_t inode;
@@ -58,16 +58,6 @@ void chown_ends(const struct ends *ends, const struct streams *streams, uint32_t
  * of bytes.
  */
 size_t drain_unread(struct ends *ends, struct channel *channel, unsigned char *buffer, size_t size);
-
-/*
- * Copies the guest's descriptors for channels of kind file, which the program shares with processes at home.
- * The shim needs the open file descriptions to report the final offsets. Call in the monitor, while the
- * guest is paused.
- */
-void adopt_guest_files(const struct plan *plan, struct streams *streams);
-
-/* Fetches the descriptors that adopt_guest_files() has copied. Call in the relay. */
-void receive_guest_files(struct streams *streams);
 
 /*
  * Transfer of the stream state when the guest migrates onward: this shim drains the guest's pipes, and the

@@ -139,6 +139,16 @@ bool visit_threads(const struct plan *plan, thread_visitor *visit, void *context
     return found;
 }
 
+bool has_guest_processes(const struct plan *plan) {
+    char path[PATH_MAX + 300], text[16];
+    if (plan->cgroup == NULL) return true;
+    bool found = false;
+    for (struct cgroups cgroups = open_cgroups(plan);
+         next_cgroup(&cgroups, "cgroup.procs", path, sizeof path);)
+        found = found || read_text(path, text, sizeof text) > 0;
+    return found;
+}
+
 static bool is_listed(const char *path, uint32_t pid) {
     FILE *list = fopen(path, "re");
     bool found = false;

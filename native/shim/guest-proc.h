@@ -48,6 +48,9 @@ struct thread {
 bool visit_threads(const struct plan *plan, bool (*visit)(void *context, const struct thread *thread),
                    void *context);
 
+/* Returns false if the guest's cgroups are empty. Needs no capability. */
+bool has_guest_processes(const struct plan *plan);
+
 /* Writes `text` to `file` in each of the guest's cgroups. */
 void write_to_cgroups(const struct plan *plan, const char *file, const char *text);
 

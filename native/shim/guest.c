@@ -317,13 +317,14 @@ static void send_exit(struct relay *relay, uint32_t pid, uint32_t status) {
     queue_control(&relay->connection, FRAME_EXIT, CONTROL(process_status, .pid = pid, .wait_status = status));
 }
 
-void guest_send_events(struct guest *guest, struct relay *relay) {
-    if (!guest->watched || !may_send(&relay->streams)) return;
+bool guest_send_events(struct guest *guest, struct relay *relay) {
+    if (!guest->watched || !may_send(&relay->streams)) return false;
     send_stops(guest, relay);
-    if (send_parent_signal(guest, relay)) return; /* the parent gets the signal before the exit */
-    if (!guest->output_ends_known || !has_unreported_exit(guest) || !is_output_sent(guest, &relay->streams))
-        return;
-    send_offsets(relay);
+    if (send_parent_signal(guest, relay)) return false; /* the parent gets the signal before the exit */
+    return guest->output_ends_known && has_unreported_exit(guest) && is_output_sent(guest, &relay->streams);
+}
+
+void guest_send_exits(struct guest *guest, struct relay *relay) {
     for (int i = guest->count - 1; i >= 0; i--) {
         struct guest_process *process = &guest->processes[i];
         if (process->exited && !process->exit_sent) send_exit(relay, process->pid, process->status);
@@ -463,16 +464,4 @@ bool is_output_sent(const struct guest *guest, const struct streams *streams) {
     for (int i = 0; i < streams->count; i++)
         if (!is_channel_sent(&streams->channels[i], guest->output_ends[i], in_grace_period)) return false;
     return true;
-}
-
-void send_offsets(struct relay *relay) {
-    for (int i = 0; i < relay->streams.count; i++) {
-        const struct channel *channel = &relay->streams.channels[i];
-        unsigned char payload[10];
-        if (channel->kind != KIND_FILE || channel->io.fd < 0) continue;
-        off_t offset = lseek(channel->io.fd, 0, SEEK_CUR);
-        if (offset < 0) continue;
-        write_u64(write_u16(payload, channel->id), (uint64_t)offset);
-        queue_frame(&relay->connection, FRAME_OFFSET, payload, sizeof payload, NULL, 0);
-    }
 }

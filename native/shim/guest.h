@@ -107,10 +107,13 @@ bool has_unreported_exit(const struct guest *guest);
 void guest_send_status(struct guest *guest, struct relay *relay);
 
 /*
- * Queues STOPPED and CONTINUED frames. Also queues OFFSET and EXIT frames once the preceding output has been
- * sent, with the children's exits before the root's.
+ * Queues STOPPED and CONTINUED frames. Returns true if guest_send_exits() is due, because a process has
+ * exited and the preceding output has been sent.
  */
-void guest_send_events(struct guest *guest, struct relay *relay);
+bool guest_send_events(struct guest *guest, struct relay *relay);
+
+/* Queues the EXIT frames, with the children's exits before the root's. */
+void guest_send_exits(struct guest *guest, struct relay *relay);
 
 /*
  * Queues a LEADER frame once the root leads a process group, so that the root's deputy creates the same group
@@ -137,6 +140,3 @@ void guest_record_output_ends(struct guest *guest, struct ends *ends, struct str
  * stream. A channel that no deputy has claimed counts as sent after a grace period.
  */
 bool is_output_sent(const struct guest *guest, const struct streams *streams);
-
-/* Queues an OFFSET frame for each open channel of kind file. */
-void send_offsets(struct relay *relay);

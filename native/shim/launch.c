@@ -184,8 +184,20 @@ static bool add_channel_end(struct placement *placement, int fd, const LaunchDes
     return stage_fd(placement, wanted->fd, fd);
 }
 
-static bool add_file(struct placement *placement, const LaunchDescriptor *wanted) {
-    int flags = ((int)wanted->flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC;
+/* Returns the guest end of the shared file whose first descriptor is `fd`, or NULL. */
+static const struct guest_end *find_shared_file(const struct plan *plan, const struct ends *ends, int fd) {
+    for (int i = 0; i < plan->channel_count; i++)
+        if (plan->channels[i].kind == KIND_FILE && plan->channels[i].holder_fd == fd)
+            return &ends->guest_ends[i];
+    return NULL;
+}
+
+static bool add_file(struct placement *placement, const LaunchDescriptor *wanted,
+                     const struct guest_end *shared) {
+    if (shared != NULL && shared->fd >= 0) return stage_fd(placement, wanted->fd, shared->fd);
+    /* With O_APPEND, homefs bypasses the page cache. krg-offsets clears the flag (offset-keeper.h). */
+    int flags =
+        ((int)wanted->flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC | (shared != NULL ? O_APPEND : 0);
     int fd = (int)open_via_trusted_links(AT_FDCWD, wanted->path, flags, 0);
     if (fd < 0) return fail("cannot open %s: %s", wanted->path, strerror(-fd));
     if (wanted->offset > 0) lseek(fd, wanted->offset, SEEK_SET); /* fails harmlessly on a device */
@@ -235,7 +247,8 @@ bool place_descriptors(const ProgramState *program, const struct plan *plan, con
         if (wanted->has_channel &&
             !add_channel_end(&placement, guest_end_fd(plan, ends, wanted->channel), wanted))
             return false;
-        if (wanted->path != NULL && !add_file(&placement, wanted)) return false;
+        if (wanted->path != NULL && !add_file(&placement, wanted, find_shared_file(plan, ends, wanted->fd)))
+            return false;
     }
     for (size_t i = 0; i < program->n_descriptors; i++)
         if (program->descriptors[i]->has_duplicate_of && !add_duplicate(&placement, program->descriptors[i]))

@@ -49,7 +49,7 @@ static const long long STARTUP_TIMEOUT_MS = 60000;
 /* How often the shim checks whether the root process has died during the restore. */
 static const long long ROOT_POLL_INTERVAL_MS = 500;
 
-enum { WATCH_CHILDREN, WATCH_CRIU, WATCH_LEASE, WATCH_PROCESSES };
+enum { WATCH_CHILDREN, WATCH_CRIU, WATCH_LEASE, WATCH_OFFSETS, WATCH_PROCESSES };
 
 static int fill_pollfds(struct relay *relay, struct pollfd *pollfds) {
     struct shim *shim = shim_of(relay);
@@ -60,6 +60,8 @@ static int fill_pollfds(struct relay *relay, struct pollfd *pollfds) {
     /* Once the lease has expired and the guest is frozen, the timer needs no further polling. */
     bool leased = shim->phase == PHASE_RUNNING && shim->lease.granted && !shim->lease.frozen;
     pollfds[WATCH_LEASE] = (struct pollfd){.fd = leased ? shim->lease.timer : -1, .events = POLLIN};
+    pollfds[WATCH_OFFSETS] =
+        (struct pollfd){.fd = shim->offsets.is_pending ? shim->offsets.socket : -1, .events = POLLIN};
     int count = shim->guest.watched ? shim->guest.count : 0;
     for (int i = 0; i < count; i++)
         pollfds[WATCH_PROCESSES + i] =
@@ -110,6 +112,7 @@ static void handle_events(struct relay *relay, const struct pollfd *pollfds, int
         reap_children(shim);
     }
     if (pollfds[WATCH_CRIU].revents != 0) handle_restore_events(shim);
+    if (pollfds[WATCH_OFFSETS].revents != 0) collect_exchange(&shim->offsets);
     if (count > WATCH_PROCESSES) guest_poll_exits(&shim->guest);
     if (!relay->paused) {
         pty_work(&shim->ends.pty);
@@ -160,19 +163,21 @@ static uint64_t count_guest_events(const struct shim *shim) {
     return count;
 }
 
-/* Holds back the guest's new events until the guest's earlier port changes have reached the home node. */
-static void order_after_ports(struct shim *shim) {
+/* Holds back the guest's new events until the guest's earlier port changes and seeks have reached the home
+ * node. */
+static void order_events(struct shim *shim) {
     uint64_t events = count_guest_events(shim);
     if (events == shim->ordered_events || shim->phase != PHASE_RUNNING) return;
     shim->ordered_events = events;
     flush_frames(&shim->relay.connection); /* earlier frames, such as RUNNING, need not wait */
     if (lease_outlasts(&shim->lease, 2 * PORT_BARRIER_TIMEOUT_MS)) await_port_barrier(&shim->ports);
+    exchange_offsets(&shim->offsets, EXCHANGE_OUTPUT, &shim->lease);
 }
 
 static void send_before_data(struct relay *relay) {
     struct shim *shim = shim_of(relay);
     send_phase(shim);
-    order_after_ports(shim);
+    order_events(shim);
     /*
      * The relay is paused while the guest migrates onward, after which the guest is killed on this node. That
      * death must not be reported as an exit.
@@ -188,7 +193,9 @@ static void send_after_data(struct relay *relay) {
     while (pty_send(&shim->ends.pty, relay)) send_streams(&relay->streams, &relay->connection);
     if (relay->streams.linked) lease_renew(&shim->lease, &relay->connection);
     demands_send(&shim->demands, relay);
-    guest_send_events(&shim->guest, relay);
+    if (guest_send_events(&shim->guest, relay) &&
+        exchange_offsets(&shim->offsets, EXCHANGE_EXIT, &shim->lease))
+        guest_send_exits(&shim->guest, relay);
 }
 
 /*
@@ -412,7 +419,8 @@ static void handle_detach(struct shim *shim) {
         lease_yield_to_dump(&shim->lease);
         shim->phase = PHASE_DETACHED;
     }
-    send_state(relay);
+    /* Without the state, the agent abandons the migration or checkpoint. */
+    if (exchange_offsets(&shim->offsets, EXCHANGE_DUMP, &shim->lease)) send_state(relay);
 }
 
 /* The agent thaws the guest after the reply, RUNNING, so an expired lease must be in force by then. */
@@ -452,6 +460,9 @@ void handle_shim_frame(struct relay *relay, const struct frame *frame) {
     case FRAME_PARENT_SIGNAL: guest_handle_parent_ack(&shim->guest, &relay->streams, frame); break;
     case FRAME_ORPHANED: monitor_do(MONITOR_DISMISS_STAND_IN); break;
     case FRAME_LEASE: lease_handle(&shim->lease, frame); break;
+    case FRAME_OFFSET:
+        if (shim->phase == PHASE_RUNNING) exchange_offsets(&shim->offsets, EXCHANGE_INPUT, &shim->lease);
+        break;
     case FRAME_TTY: pty_handle(&shim->ends.pty, frame); break;
     default: break;
     }
@@ -480,7 +491,11 @@ void handle_restore_events(struct shim *shim) {
         fail_restore(shim, -1, shim->restore.launch_error);
     if (event != RESTORE_PAUSED || shim->phase != PHASE_RESTORING) return;
     monitor_do(MONITOR_FINISH_RESTORE);
-    receive_guest_files(&shim->relay.streams);
+    if (has_shared_files(&shim->plan) && !await_bound_files(&shim->offsets, monitor_start_offset_keeper())) {
+        monitor_do(MONITOR_KILL_GUEST);
+        fail_restore(shim, -1, failure());
+        return;
+    }
     enter_phase(shim, PHASE_PAUSED, 0);
     shim->ends.pty.guest_group = shim->guest.processes[0].group = getpgid((pid_t)shim->plan.root);
     pty_update_foreground(&shim->ends.pty);

@@ -9,6 +9,7 @@
 #include "shim/demand.h"
 #include "shim/guest.h"
 #include "shim/lease.h"
+#include "shim/offset-keeper.h"
 #include "shim/plan.h"
 #include "shim/restore.h"
 #include "shim/stand-in.h"
@@ -36,6 +37,7 @@ struct shim {
     struct guest guest;
     struct demands demands;
     struct lease lease;
+    struct offset_keeper offsets;
     struct port_barrier ports;
     uint64_t ordered_events; /* count_guest_events() at the last port barrier */
     struct saved_state saved;

@@ -84,6 +84,11 @@ int monitor_open_guest_end(const struct channel *channel) {
                 &reply);
 }
 
+int monitor_start_offset_keeper(void) {
+    struct monitor_reply reply;
+    return call(&(struct monitor_request){.operation = MONITOR_START_OFFSET_KEEPER}, &reply);
+}
+
 struct monitor_reply monitor_scan(enum monitor_operation operation, const struct channel *channel) {
     struct monitor_reply reply =
         query(&(struct monitor_request){.operation = operation, .channel_id = channel->id});

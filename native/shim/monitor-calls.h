@@ -46,9 +46,12 @@ void monitor_signal_group(const struct group_recipients *recipients,
 
 /*
  * Returns a new descriptor of the guest's side of a channel, or -1: a non-blocking reading end of an input
- * pipe, the guest's socket, or the guest's open file.
+ * pipe, or the guest's socket.
  */
 int monitor_open_guest_end(const struct channel *channel);
+
+/* Starts krg-offsets (offset-keeper.h), at most once. Returns the socket to that helper, or -1. */
+int monitor_start_offset_keeper(void);
 
 /*
  * Inspects the guest's threads for demand-driven reads (demand.h). `pid` in the reply is the process that was

@@ -50,6 +50,7 @@ static struct {
     uid_t root_user; /* at the end of the restore */
     bool is_restore_over;
     bool are_threads_resumed;
+    bool has_offset_keeper;
     struct thread last_reader; /* the thread that was last seen waiting for input */
     pid_t relay_pid;
     int relay_fds[MAX_CHANNELS]; /* the relay's descriptor numbers, in the order of the plan's channels */
@@ -83,8 +84,7 @@ static void end_restore(struct shim *shim) {
     struct streams *streams = &shim->relay.streams;
     monitor.is_restore_over = true;
     internal_ptys_close(&shim->own);
-    for (int i = 0; i < streams->count; i++)
-        if (streams->channels[i].kind != KIND_FILE) fdio_close(&streams->channels[i].io);
+    for (int i = 0; i < streams->count; i++) fdio_close(&streams->channels[i].io);
     if (!keep_capabilities(LASTING_CAPABILITIES)) kill_self();
 }
 
@@ -104,7 +104,6 @@ static void finish_restore(struct shim *shim) {
     read_process_owner(plan->root, &monitor.root_user, &(gid_t){0});
     for (size_t i = 0; i < plan->sched_attribute_count; i++)
         apply_sched_attributes(plan->sched_attributes[i], is_guest_thread, plan);
-    adopt_guest_files(plan, &shim->relay.streams);
     chown_ends(&shim->ends, &shim->relay.streams, plan->root);
     end_restore(shim);
 }
@@ -168,13 +167,10 @@ static int open_input_pipe(const struct shim *shim, int index) {
     return fd;
 }
 
-/* The monitor never closes a file of the guest, because closing would send a FUSE request to the home node.
- */
 static int open_guest_end(const struct shim *shim, uint32_t channel_id) {
     int index = planned_index(&shim->plan, channel_id);
     if (index < 0) return -1;
     switch (shim->plan.channels[index].kind) {
-    case KIND_FILE: return shim->relay.streams.channels[index].io.fd;
     case KIND_SOCK: return copy_guest_socket(&shim->plan, shim->ends.guest_ends[index].inode);
     case KIND_PIPE: return open_input_pipe(shim, index);
     default: return -1;
@@ -212,6 +208,12 @@ static void await_resumed_once(const struct plan *plan) {
     monitor.are_threads_resumed = true;
 }
 
+static int start_offset_keeper(const struct plan *plan) {
+    if (monitor.has_offset_keeper) return -1;
+    monitor.has_offset_keeper = true;
+    return fork_offset_keeper(plan);
+}
+
 int perform_request(struct shim *shim, const struct monitor_request *request, struct monitor_reply *reply) {
     memset(reply, 0, sizeof *reply);
     reply->ok = true;
@@ -236,6 +238,7 @@ int perform_request(struct shim *shim, const struct monitor_request *request, st
     case MONITOR_SIGNAL:
     case MONITOR_SIGNAL_GROUP: reply->ok = send_signal(shim, request); break;
     case MONITOR_OPEN_GUEST_END: return open_guest_end(shim, request->channel_id);
+    case MONITOR_START_OFFSET_KEEPER: return start_offset_keeper(&shim->plan);
     case MONITOR_CHECK_LAST_READER:
     case MONITOR_FIND_READER:
     case MONITOR_IS_NONBLOCKING:
@@ -247,12 +250,6 @@ int perform_request(struct shim *shim, const struct monitor_request *request, st
     return -1;
 }
 
-static bool is_guest_file(const struct streams *streams, int fd) {
-    for (int i = 0; i < streams->count; i++)
-        if (streams->channels[i].kind == KIND_FILE && streams->channels[i].io.fd == fd) return true;
-    return false;
-}
-
 /* Returns false if the relay has exited or has violated the protocol. */
 static bool serve_request(struct shim *shim, int socket) {
     struct monitor_request request;
@@ -261,7 +258,7 @@ static bool serve_request(struct shim *shim, int socket) {
     if (recv(socket, &request, sizeof request, MSG_TRUNC) != (ssize_t)sizeof request) return false;
     int fd = perform_request(shim, &request, &reply);
     bool is_sent = send_with_fd(socket, &reply, sizeof reply, fd) == 0;
-    if (fd >= 0 && !is_guest_file(&shim->relay.streams, fd)) close(fd);
+    if (fd >= 0) close(fd);
     return is_sent;
 }
 
@@ -277,6 +274,9 @@ static const struct syscall_rule MONITOR_RULES[] = {
     /* The stand-in, and its children after its exit. */
     ALLOW(sendto), ALLOW(pipe2), ALLOW(pidfd_send_signal), ALLOW_IF(ioctl, 1, GET_EXIT_INFO), ALLOW(setpgid),
     ALLOW(setsid),
+    /* krg-offsets. */
+    ALLOW_IF_BOTH(socketpair, 0, AF_UNIX, 1, SOCK_SEQPACKET | SOCK_CLOEXEC), ALLOW_IF(prctl, 0, PR_SET_NAME),
+    ALLOW(dup2), ALLOW(close_range), ALLOW_IF(fcntl, 1, F_OFD_GETLK),
     /* The end of the restore. */
     ALLOW(fchdir), ALLOW(chdir), ALLOW_IF(unshare, 0, CLONE_FS), ALLOW(umask), ALLOW(setpriority),
     ALLOW(sched_setscheduler), ALLOW(fchown), ALLOW(fchmod), ALLOW_IF(ioctl, 1, TIOCGPTPEER),

@@ -87,6 +87,7 @@ bool read_plan(const struct frame *frame, struct plan *plan) {
     if (plan->mapped_uid != 0 && (!plan->is_launch || from->sandbox_holder == NULL))
         return fail("PLAN: a mapped user needs a remote exec in a sandbox");
     plan->cgroup = from->cgroup;
+    plan->files_address = from->files_address;
     plan->notify_filter = from->notify_filter;
     plan->detached = from->detached;
     plan->root_opened = from->root_opened;

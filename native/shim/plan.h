@@ -66,6 +66,8 @@ struct plan {
     int argument_count;
     struct planned_channel channels[MAX_CHANNELS];
     int channel_count;
+    /* Where the real descriptions of the shared files arrive. NULL unless this is the guest's home node. */
+    const char *files_address;
     const char *preload; /* path of krg-ctty.so; NULL: CRIU handles terminals unaided */
     /*
      * Comma-separated PIDs of the processes that have given up their session's controlling terminal, or NULL.

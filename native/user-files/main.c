@@ -6,7 +6,6 @@
  * command. A command reads its request from standard input, unless `serve` runs the command for QUERY_RUN.
  * docs/reference/native-protocol.md lists the commands.
  */
-#include "lib/append-mode.h"
 #include "lib/errors.h"
 #include "user-files/user-files.h"
 
@@ -15,26 +14,11 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Sets O_APPEND, and sends an empty reply. Clears the flag when an empty request follows. */
-static void force_append_mode(const ExpectedDescriptor *request) {
-    struct frame end;
-    int fd = copy_expected_descriptor(request);
-    if (fd < 0) die(EXIT_REFUSED, "%s", failure());
-    confine_command(OPEN_DESCRIPTORS);
-    if (!set_append(fd, true)) die(EXIT_REFUSED, "cannot change the file's flags: %s", strerror(errno));
-    write_reply(NULL);
-    /*
-     * End of input means that the agent died. O_APPEND then stays set, because a deputy (the relay that
-     * replaces a migrated process) may depend on the flag.
-     */
-    if (receive_frame(STDIN_FILENO, FRAME_HEADER_BYTES, &end)) set_append(fd, false);
-}
-
 static void run_command(const char *name, const struct frame *frame) {
     void *request = NULL;
 #define IS(command) (strcmp(name, command) == 0)
 #define REQUEST(type) (request = frame == NULL ? READ_REQUEST(type) : UNPACK_OR_DIE(type, frame))
-    if (IS("append")) force_append_mode(REQUEST(expected_descriptor));
+    if (IS("share")) share_files(REQUEST(shared_files));
     else if (IS("locks")) hand_over_locks(REQUEST(lock_handover));
     else if (IS("clear-robust-lists")) clear_robust_lists(REQUEST(expected_processes));
     else if (IS("semaphore-user")) find_semaphore_user(REQUEST(semaphore_search));
@@ -54,7 +38,7 @@ static void run_command(const char *name, const struct frame *frame) {
     else if (IS("prefetch")) prefetch_files(REQUEST(prefetch_target));
     else
         die(EXIT_USAGE,
-            "usage: krg-user-files COMMAND, where COMMAND is serve, append, locks, clear-robust-lists, semaphore-user, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, flush, verify or prefetch");
+            "usage: krg-user-files COMMAND, where COMMAND is serve, share, locks, clear-robust-lists, semaphore-user, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, flush, verify or prefetch");
     free_control(request);
 }
 

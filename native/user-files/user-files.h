@@ -61,6 +61,9 @@ bool become_user(const User *user);
 /* Passes lock descriptors to a krg-homefs file server. */
 void hand_over_locks(const LockHandover *request);
 
+/* shared-files.c */
+void share_files(const SharedFiles *request);
+
 /*
  * Clears the robust futex lists of frozen processes that will be killed but continue as copies elsewhere.
  * Their mutexes in shared memory then stay locked, and other processes get no EOWNERDEAD.

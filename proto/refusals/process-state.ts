@@ -436,12 +436,19 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A read-write file cannot be reopened by the user.',
     remedy: 'Give the user access to the file.',
   },
-  'shared-file-offset': {
+  'shared-file-needs-homefs': {
     kind: 'cannot-move',
     message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
-      `process ${pid} writes to the middle of ${path} (descriptor ${fd}) and shares the file offset with other processes`,
-    summary: 'The offset of a written file is shared with other processes.',
-    remedy: 'Open the file in append mode, or separately in each process.',
+      `process ${pid} shares the offset of ${path} (descriptor ${fd}) with other processes, which needs the file server of its own home node`,
+    summary: 'A process with `--node-files`, or the child of a remote process, shares a file offset.',
+    remedy: 'Open the file in append mode (`>>`), or separately in each process.',
+  },
+  'shared-file-holder-exited': {
+    kind: 'cannot-move',
+    message: ({ pid, path }: { pid: number; path: string }) =>
+      `the process that kept the shared offset of ${path} for process ${pid} has exited`,
+    summary: "The deputy or helper that held a shared file's offset has exited.",
+    remedy: 'Let the processes finish where they are, or close the file.',
   },
   'memory-maps-unreadable': {
     kind: 'cannot-move',

@@ -84,7 +84,11 @@ test.each([
     'SO_TIMESTAMP',
   ],
   [...call('disconnect', { descriptors: [udp] }), '0', 'AF_UNSPEC'],
-  ['append', encodeRequest('ExpectedDescriptor', udp), '0', 'O_APPEND'],
+  [
+    ...call('share', { pid: 1, to: PROXY, files: [{ channel: 0, descriptor: udp }] }),
+    'SYS_PTRACE',
+    'sendmsg(',
+  ],
   [
     ...call('connect', {
       sandboxHolder,

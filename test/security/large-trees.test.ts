@@ -79,7 +79,7 @@ for _ in range(600): threading.Thread(target=threading.Event().wait, daemon=True
     { root, table }: Awaited<ReturnType<typeof start>>,
     changes: Partial<PreflightContext> = {},
   ): Promise<TreeFacts & { readonly usedWorker: boolean }> {
-    const index = new DescriptorIndex({ table, files, remoteTrees: { appended: new Set() } });
+    const index = new DescriptorIndex({ table, files });
     const context = { table, index, files, record: () => undefined, nodeName: () => '', ...changes };
     let usedWorker = false;
     const facts = await gatherTreeFacts(root, { ...context, reference: 'self' }, undefined, () => {

@@ -14,36 +14,12 @@ import { NATIVE_DIRECTORY } from '../helpers/cluster-port';
 
 const payload = encodeControl('ProcessStatus', { pid: process.pid, waitStatus: 0 });
 
-test('tells a deputy only once to keep O_APPEND, however often the exit is reported', async () => {
-  const sent: number[] = [];
-  const relay = Object.assign(new EventEmitter(), { send: () => true });
-  const deputy = Object.assign(new EventEmitter(), {
-    send: (type: number) => sent.push(type),
-    forward: () => true,
-  });
-  const channels = [{ id: 1, pid: process.pid, kind: 'file', shared: true, key: 'log' }];
-  const tree = new RemoteTree(
-    { pid: process.pid, pids: [process.pid], channels, generation: 1, migrationId: '1' } as never,
-    { open: () => Promise.resolve(deputy) } as never,
-    { has: () => true },
-    { relay: () => relay } as never,
-    { remote_timeout_s: 60 },
-    {} as never,
-  );
-  await tree.connectDeputies(() => false);
-  tree.resume();
-  for (const type of [FRAME.joined, FRAME.exit, FRAME.exit, FRAME.exit])
-    relay.emit('frame', new ReceivedFrame(type, [encodeFrame(type, payload)]));
-  expect(sent.filter((type) => type === FRAME.keepAppend)).toHaveLength(1);
-});
-
 test('keeps nothing of a dropped relay while a file barrier is stuck', async () => {
   const relay = Object.assign(new EventEmitter(), { send: () => true, close: () => undefined });
   const deputy = Object.assign(new EventEmitter(), { send: () => true, resume: () => undefined });
   const tree = new RemoteTree(
     { pid: process.pid, pids: [process.pid], channels: [], generation: 1, migrationId: '1' } as never,
     { open: () => Promise.resolve(deputy) } as never,
-    { has: () => false },
     { relay: () => relay.removeAllListeners() } as never,
     { remote_timeout_s: 60 },
     {} as never,

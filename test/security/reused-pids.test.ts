@@ -29,7 +29,6 @@ import { UserFiles } from '../../agent/platform/native/user-files';
 import { PreExecMigrations } from '../../agent/scheduling/remote-exec/pre-exec-migrations';
 import { RemoteExec } from '../../agent/scheduling/remote-exec/remote-exec';
 import type { ExpectedDescriptor } from '../../agent/platform/wire/control';
-import { encodeRequest } from '../../agent/platform/linux/helper-calls';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { scratchDirectory } from '../helpers/migration';
 import { commandInput, rootProcess, USER_FILES } from '../helpers/user-files';
@@ -312,13 +311,26 @@ test.each<[string, (descriptor: ExpectedDescriptor) => Buffer]>([
         sockets: [{ descriptor, kind: 'LOST_CONNECTION', local: '', remote: '' }],
       }),
   ],
-  ['append', (descriptor) => encodeRequest('ExpectedDescriptor', descriptor)],
 ])('krg-user-files %s rejects another start time or other credentials', (command, inputFor) => {
   const run = (start: number, uid: number): number | null =>
     spawnSync(USER_FILES, [command], {
       input: inputFor({ process: { outerPid: pid, startTicks: start, uid }, fd: 9 }),
     }).status;
   expect([run(startTicks - 1, 0), run(startTicks, ATTACKER), run(startTicks, 0)]).toEqual([1, 1, 0]);
+});
+
+test('krg-user-files share rejects another start time or other credentials', () => {
+  const isRejected = (start: number, uid: number): boolean => {
+    const descriptor = { process: { outerPid: pid, startTicks: start, uid }, fd: 9 };
+    const input = commandInput('share', { pid, files: [{ channel: 0, descriptor }] });
+    return spawnSync(USER_FILES, ['share'], { input }).stderr.includes('cannot copy a shared file');
+  };
+  const results = [
+    isRejected(startTicks - 1, 0),
+    isRejected(startTicks, ATTACKER),
+    isRejected(startTicks, 0),
+  ];
+  expect(results).toEqual([true, true, false]);
 });
 
 test('krg-nsenter rejects another start time or other credentials', () => {
@@ -490,9 +502,12 @@ print(flush=True); input(); os.execv(sys.argv[2], sys.argv[2:])`;
   test('gives root neither its memory nor its descriptors, even after dropping the privileges', async () => {
     await execute();
     await expect(startPrecopy()).rejects.toThrow('has changed its credentials');
-    const input = encodeRequest('ExpectedDescriptor', { process: ref, fd: 1 });
-    const append = spawnSync(USER_FILES, ['append'], { input });
-    expect(append.stderr.toString()).toContain('has changed its credentials');
+    const input = commandInput('share', {
+      pid,
+      files: [{ channel: 0, descriptor: { process: ref, fd: 1 } }],
+    });
+    const share = spawnSync(USER_FILES, ['share'], { input });
+    expect(share.stderr.toString()).toContain('has changed its credentials');
     expect(isUnchanged(ref)).toBe(false);
   });
 });

@@ -31,7 +31,7 @@ test("lets the remote node continue a deputy after the user's SIGSTOP", () => {
   const relay = Object.assign(new EventEmitter(), { send: () => true });
   const record = { pid: process.pid, pids: [process.pid], channels: [], generation: 1 };
   const [peers, limits, unused] = [{ relay: () => relay }, { remote_timeout_s: 60 }, {} as never];
-  const tree = new RemoteTree(record as never, unused, unused, peers as never, limits, unused);
+  const tree = new RemoteTree(record as never, unused, peers as never, limits, unused);
   const payload = encodeControl('DeputyStop', { pid: process.pid, stopId: 7 });
   tree.resume();
   for (const type of [FRAME.joined, FRAME.continued])

@@ -34,6 +34,7 @@ type Dependencies = Pick<
   | 'files'
   | 'guests'
   | 'nativeDirectory'
+  | 'nativeSockets'
   | 'peers'
   | 'remoteTrees'
   | 'table'

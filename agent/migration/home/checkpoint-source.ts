@@ -21,6 +21,7 @@ import { connectSender } from '../common/data-link';
 import { sendRound } from '../common/round-transfer';
 import { readStoredDescription, readStoredManifest, sendManifest } from '../common/tree-manifest';
 import { truncateAppendedFiles, whyTooManyAppended } from './appended-files';
+import { rewindSharedFiles, sharedFilesOf } from './shared-files';
 import { describeStoredDump, type MigrationSource } from './migration-source';
 import { isBackupName, recreateOpenFiles } from '../common/open-file-backups';
 import { assertPathOwners } from '../common/path-owners';
@@ -115,6 +116,7 @@ export class CheckpointSource implements MigrationSource {
       this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
     await recreateOpenFiles(this.agent, directory, userOf(description));
     await assertPathOwners(this.agent, directory, userOf(description));
+    await rewindSharedFiles(this.agent, before.pid, sharedFilesOf(description.channels), directory);
     const images = await makeDecompressedCopy(this.agent.nativeDirectory, directory, isBackupName);
     try {
       await this.sendImages(images, description, target, data);

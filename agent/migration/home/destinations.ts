@@ -21,6 +21,7 @@ type Dependencies = Pick<
   | 'files'
   | 'guests'
   | 'nativeDirectory'
+  | 'nativeSockets'
   | 'peers'
   | 'remoteTrees'
   | 'table'

@@ -27,6 +27,7 @@ import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { isNodeLocal } from '../sandbox/run-paths';
 import type { AgentContext } from '../../context';
+import { offerSharedFiles, sharedFilesOf, withdrawingSharedFiles } from './shared-files';
 import { workerTargetRefusal } from '../../cluster/rpc/worker-placement';
 
 const CONSIDER_TIMEOUT_MS = 5_000; // shorter than a client's timeout for the Destinations RPC
@@ -50,7 +51,10 @@ export interface MigrationSubject extends NodeLocalResources {
   readonly user: FileUser | 'root';
 }
 
-type HomeContext = Pick<AgentContext, 'config' | 'files' | 'fileServers' | 'nativeDirectory' | 'peers'>;
+type HomeContext = Pick<
+  AgentContext,
+  'config' | 'files' | 'fileServers' | 'nativeDirectory' | 'nativeSockets' | 'peers' | 'remoteTrees' | 'table'
+>;
 
 /**
  * Calls Prepare on the target, and starts a homefs server if the target needs the home node's files.
@@ -72,6 +76,7 @@ export async function prepareTarget(
     );
   const sandbox = request.description?.sandbox ?? null;
   assertWorkerRules(agent, target, subject);
+  assertSharedFilesServable(agent, target, subject, request);
   await assertHomeAccount(agent, target, subject, request);
   const { nodeFiles, nodeNetwork } = subject;
   if (!nodeFiles && sandbox === null) return prepareWithFileServer(agent, target, subject, request);
@@ -143,6 +148,19 @@ function assertWorkerRules({ peers }: HomeContext, target: ClusterNode, { user }
   if (rejection !== undefined) throw new RefusalError(rejection);
 }
 
+// Only this node's own file server can keep a shared file's offset here.
+function assertSharedFilesServable(
+  { peers }: HomeContext,
+  target: ClusterNode,
+  { pid, nodeFiles }: MigrationSubject,
+  { description }: PrepareRequest,
+): void {
+  const [file] = sharedFilesOf(description?.channels);
+  if (file === undefined || target.id === peers.self.id || (!nodeFiles && !description?.sandbox)) return;
+  const cause = refusal('shared-file-needs-homefs', file);
+  throw new RefusalError(cannotMigrate(pid, description?.processes?.[0]?.comm ?? '', cause));
+}
+
 async function prepareWithFileServer(
   agent: HomeContext,
   target: ClusterNode,
@@ -159,9 +177,12 @@ async function prepareWithFileServer(
     hasGpus: (request.gpus ?? 0) > 0,
   };
   const described = await fileServers.describe();
-  const callPrepare = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {
+  const callPrepare = async (
+    server?: BorrowedServer,
+    mounts = described.mounts,
+  ): Promise<PrepareReply__Output> => {
     const { token = '', hasNetwork = false } = server ?? {};
-    const offered = { ...request, files: { ...described, token, hasNetwork } };
+    const offered = { ...request, files: { ...described, mounts, token, hasNetwork } };
     return unwrapReply(await peers.call(target.id, 'Prepare', offered, PREPARE_TIMEOUT_MS));
   };
   const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);
@@ -173,13 +194,27 @@ async function prepareWithFileServer(
     if (unservedRefusal !== undefined) throw new RefusalError(unservedRefusal);
     files = await fileServers.open(borrower);
   }
-  try {
-    await assertFilesOpenable(agent, user, request, files.hidden);
-    return { reply: await callPrepare(files), files };
-  } catch (error) {
-    files.release();
-    throw error;
-  }
+  const prepareWith = async (
+    borrowed: BorrowedServer,
+    mounts = described.mounts,
+  ): Promise<PreparedTarget> => {
+    const server = withdrawingSharedFiles(agent, subject.pid, borrowed);
+    try {
+      await assertFilesOpenable(agent, user, request, server.hidden);
+      // A tree that leaves home for the first time offers its shared files once it is frozen.
+      if (isServed && (request.program !== undefined || agent.remoteTrees.get(subject.pid) !== undefined))
+        await offerSharedFiles(agent, subject.pid, sharedFilesOf(request.description?.channels));
+      return { reply: await callPrepare(server, mounts), files: server };
+    } catch (error) {
+      server.release();
+      throw error;
+    }
+  };
+  const prepared = await prepareWith(files);
+  if (!prepared.reply.needsHomeFiles) return prepared;
+  // A shared file is on a file system that the target mounts itself, so the tree needs a sandbox without such mounts.
+  prepared.files?.release();
+  return prepareWith(await fileServers.open({ ...borrower, servesAllMounts: true }), []);
 }
 
 /**
@@ -198,6 +233,7 @@ export async function considerTarget(
   const { config, fileServers, peers } = agent;
   const { user, nodeFiles, nodeNetwork } = subject;
   assertWorkerRules(agent, target, subject);
+  assertSharedFilesServable(agent, target, subject, request);
   await assertHomeAccount(agent, target, subject, request);
   const files = nodeFiles
     ? null

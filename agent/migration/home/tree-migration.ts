@@ -48,6 +48,7 @@ type Dependencies = Pick<
   | 'log'
   | 'guests'
   | 'nativeDirectory'
+  | 'nativeSockets'
   | 'peers'
   | 'remoteTrees'
   | 'table'

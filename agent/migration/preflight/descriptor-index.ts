@@ -54,7 +54,6 @@ interface PipeEnds {
 interface Dependencies {
   readonly table: ProcessTable;
   readonly files: UserFiles;
-  readonly remoteTrees: { readonly appended: { has(key: string): boolean | Promise<boolean> } };
 }
 
 type Holders = ReadonlyMap<string, readonly DescriptorRef[]>;
@@ -304,14 +303,6 @@ export class DescriptorIndex {
     const current = holders.flatMap(({ pid }, at) => (found.open[at] ?? []).map((fd) => ({ pid, fd })));
     const locked = new Set(current.filter(({ fd }) => fd.locks.length > 0).map(descriptorKey));
     return descriptors.filter((descriptor) => !locked.has(descriptorKey(descriptor)));
-  }
-
-  /**
-   * Returns whether krg has set O_APPEND on this file on behalf of a migrated tree. `key` is CRIU's name for
-   * the file.
-   */
-  isAppended(key: string): Promise<boolean> {
-    return Promise.resolve(this.agent.remoteTrees.appended.has(key));
   }
 
   /**

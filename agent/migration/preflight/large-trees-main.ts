@@ -21,14 +21,13 @@ serveJobs(async (job: PreflightJob, call: CallMain<PreflightCalls>) => {
   for (const { outerPid, stat } of job.landlocked) rememberLandlocked({ outerPid, ...stat });
   const table = ProcessTable.snapshotOf(entriesBySerial.values());
   files ??= new RelayedFiles((...query) => call('query', ...query));
-  const remoteTrees = { appended: { has: (key: string) => call('isAppended', key) } };
   const facts = await gatherFactsHere(
     job.root,
     {
       ...job.options,
       table,
       files,
-      index: new DescriptorIndex({ table, files, remoteTrees }),
+      index: new DescriptorIndex({ table, files }),
       record: ({ outerPid }) => job.records.get(outerPid),
       ignoresLock: (kind, path) => call('ignoresLock', kind, path),
       nodeName: (pid) => job.nodeNames.get(pid) ?? '',

@@ -108,14 +108,12 @@ async function gatherFactsAnywhere(
   return deserialize(result) as TreeFacts;
 }
 
-function callsOf({ files, index, ignoresLock }: PreflightContext): {
+function callsOf({ files, ignoresLock }: PreflightContext): {
   readonly query: ReturnType<typeof relayQuery>;
-  readonly isAppended: (key: string) => Promise<boolean>;
   readonly ignoresLock: NonNullable<PreflightContext['ignoresLock']>;
 } {
   return {
     query: relayQuery(files),
-    isAppended: (key) => index.isAppended(key),
     ignoresLock: ignoresLock ?? (() => false),
   };
 }

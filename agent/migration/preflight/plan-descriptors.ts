@@ -71,8 +71,6 @@ export interface OutsideFacts {
    * files are relayed as streams.
    */
   readonly outputFiles: ReadonlySet<string>;
-  /** Files ("dev:inode") that are open with O_APPEND only because krg set the flag. */
-  readonly appended: ReadonlySet<string>;
 }
 
 export interface DescriptorPlan {
@@ -198,7 +196,7 @@ export function planDescriptors(descriptors: readonly ProcessFd[], outside: Outs
       };
     // The deputy opens a FIFO or a terminal again, with access that such a descriptor does not give. A restricted
     // file would become a pipe, which CRIU cannot dump through such a descriptor.
-    if ((fd.flags & O_PATH) !== 0 && verdict.channel.kind !== 'file')
+    if ((fd.flags & O_PATH) !== 0)
       return { channels: [], reason: refusal('path-descriptor-relayed', { pid, fd: fd.fd, path: fd.link }) };
     addChannel(channels, { pid, fd }, verdict.channel, outside);
   }
@@ -443,7 +441,7 @@ function classifyFile(descriptor: ProcessFd, outside: OutsideFacts): Verdict {
     return { channel: { kind: 'pipe', direction: 'out', key: channelKey('file', fd), shared: true } };
   if (outside.restrictedFiles.has(descriptorKey(descriptor)))
     return classifyRestrictedFile({ pid, fd }, identity !== undefined);
-  return identity === undefined ? 'restored-by-criu' : classifySharedFile({ pid, fd }, identity, outside);
+  return identity === undefined ? 'restored-by-criu' : classifySharedFile(fd, identity);
 }
 
 // The deputy keeps a restricted file open and reads or writes the file sequentially for the guest. Standard
@@ -456,22 +454,13 @@ function classifyRestrictedFile({ pid, fd }: ProcessFd, shared: boolean): Verdic
     : { channel: { kind: 'pipe', direction, key: channelKey('file', fd), shared } };
 }
 
-// Classifies a file whose offset is shared with an outside process. O_APPEND works the same from every node
-// and needs no channel. A write offset in the middle of a file cannot be kept synchronized, so the migration
-// is refused. A descriptor that is still at offset 0 is assumed to serve only for a lock or for pread.
-function classifySharedFile({ pid, fd }: ProcessFd, identity: string, outside: OutsideFacts): Verdict {
+// Classifies a file whose offset is shared with an outside process; see docs/design/shared-files.md. The offset
+// does not matter to a writer with O_APPEND, and each node has its own files in /proc and /sys.
+function classifySharedFile(fd: ProcFd, identity: string): Verdict {
   const direction = directionOf(fd);
-  const appends = (fd.flags & O_APPEND) !== 0;
-  const isAppendSetByKrg = appends && outside.appended.has(fileKey(fd));
-  if (appends && !isAppendSetByKrg && direction === 'out') return 'restored-by-criu';
-  const shared = direction !== 'in' && (appends ? isAppendSetByKrg : fd.pos >= fd.size);
-  // True for a guest's file that the home node already made a channel in the first migration.
-  const isGuestChannel = identity === channelKey('file', fd);
-  if (direction !== 'in' && !shared && !appends && !isGuestChannel && fd.pos !== 0)
-    return {
-      reason: refusal('shared-file-offset', { pid, fd: fd.fd, path: fd.link }),
-    };
+  const onlyAppends = direction === 'out' && (fd.flags & O_APPEND) !== 0;
+  if (onlyAppends || (fd.flags & O_PATH) !== 0 || /^\/(proc|sys)\//.test(fd.link)) return 'restored-by-criu';
   return {
-    channel: { kind: 'file', direction, key: channelKey('file', fd), path: fd.link, identity, shared },
+    channel: { kind: 'file', direction, key: channelKey('file', fd), path: fd.link, identity, shared: true },
   };
 }

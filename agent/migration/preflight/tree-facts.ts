@@ -94,6 +94,8 @@ const NAMESPACES = ['mnt', 'net', 'uts', 'user', 'pid', 'cgroup'] as const;
 export interface TreeFacts {
   readonly processes: readonly NodeProcess[];
   readonly channels: readonly ChannelPlan[];
+  /** The descriptors that share an offset with outside processes. For a guest, all descriptors of those files. */
+  readonly sharedFileFds: readonly ProcessFd[];
   readonly files: readonly TreeFile[];
   readonly maps: readonly ProcMap[];
   /**
@@ -209,7 +211,7 @@ export interface PreflightContext {
 /** The facts about files and sockets that the tree shares with outside processes. */
 type Sharing = Pick<
   OutsideFacts,
-  'sharedFiles' | 'keptLocks' | 'appended' | 'privateListeners' | 'restrictedFiles' | 'outputFiles'
+  'sharedFiles' | 'keptLocks' | 'privateListeners' | 'restrictedFiles' | 'outputFiles'
 >;
 /** The subset of Sharing that describes shared open files and locks. */
 type NamedSharing = Omit<Sharing, 'privateListeners' | 'restrictedFiles' | 'outputFiles'>;
@@ -331,6 +333,7 @@ async function gatherFacts(
   const blockedFacts = (reason: Refusal): TreeFacts => ({
     processes,
     channels: [],
+    sharedFileFds: [],
     files: [],
     maps: [],
     locked: [],
@@ -401,6 +404,7 @@ async function gatherFacts(
   return {
     processes,
     channels: plan.channels,
+    sharedFileFds: descriptors.filter((item) => sharing.sharedFiles.has(descriptorKey(item))),
     files: listTreeFiles(descriptors, maps, workingDirectories),
     maps,
     locked: descriptors.filter(({ fd }) => fd.locks.length > 0),
@@ -855,11 +859,13 @@ async function gatherOutsideFacts(
 // A guest's parent is the shim, krg's relay process, so the home node has already determined which files the
 // guest shares. No outside process keeps the locks that the guest took on its current node.
 function sharingOfGuest(descriptors: readonly ProcessFd[], channelKeys: ReadonlySet<string>): NamedSharing {
-  const shared = descriptors.filter(({ fd }) => isRegular(fd) && channelKeys.has(channelKey('file', fd)));
+  // The mount is ignored, because a description that a returning guest has inherited is from another namespace.
+  const inodeOf = (key: string): string => key.slice(key.indexOf(':'));
+  const inodes = new Set([...channelKeys].filter((key) => key.startsWith('file[')).map(inodeOf));
+  const shared = descriptors.filter(({ fd }) => isRegular(fd) && inodes.has(inodeOf(channelKey('file', fd))));
   return {
     sharedFiles: new Map(shared.map((entry) => [descriptorKey(entry), channelKey('file', entry.fd)])),
     keptLocks: new Set(),
-    appended: new Set(shared.map(({ fd }) => fileKey(fd))),
   };
 }
 
@@ -888,13 +894,9 @@ async function sharingOfLocal(
   // other holder was found.
   const released = await index.withoutLocks(processes, unshared);
   const keptLocks = [...locked.filter((entry) => openFileOf(entry) !== undefined), ...released];
-  const regular = descriptors.filter(({ fd }) => isRegular(fd));
-  const isAppended = await Promise.all(regular.map(({ fd }) => index.isAppended(channelKey('file', fd))));
-  const appended = regular.filter((_entry, at) => isAppended[at]);
   return {
     sharedFiles: new Map(shared),
     keptLocks: new Set(keptLocks.map(descriptorKey)),
-    appended: new Set(appended.map(({ fd }) => fileKey(fd))),
   };
 }
 

@@ -82,6 +82,8 @@ interface FileServerRecord {
   readonly jobPid?: number;
   /** The PID of the job that has this server to itself, because the job's sandbox contains the job's GPUs. */
   readonly gpuPid?: number;
+  /** True if the sandbox gets even the file systems that the remote node mounts itself from this server. */
+  readonly servesAllMounts?: boolean;
   /** The process that replaces the server's worker. Undefined while the server starts. */
   readonly supervisor?: StartedProcess | undefined;
   /** True if the server only keeps its undo log, and serves no requests. */
@@ -89,7 +91,10 @@ interface FileServerRecord {
 }
 
 /** Guests with equal keys share a server, and therefore a sandbox. */
-type ServerKey = Pick<FileServerRecord, 'target' | 'tenure' | 'user' | 'nodeNetwork' | 'jobPid' | 'gpuPid'>;
+type ServerKey = Pick<
+  FileServerRecord,
+  'target' | 'tenure' | 'user' | 'nodeNetwork' | 'jobPid' | 'gpuPid' | 'servesAllMounts'
+>;
 
 /** A server's record together with its runtime state. */
 export interface RunningServer extends FileServerRecord {
@@ -125,6 +130,8 @@ export interface Borrower {
   readonly isJob?: boolean;
   /** True if the target allocates GPUs to the tree. */
   readonly hasGpus?: boolean;
+  /** See `FileServerRecord.servesAllMounts`. */
+  readonly servesAllMounts?: boolean;
 }
 
 /**
@@ -413,7 +420,7 @@ export class FileServers {
   }
 
   private async start(key: ServerKey): Promise<RunningServer> {
-    const { target, tenure = 0, user, nodeNetwork, jobPid, gpuPid } = key;
+    const { target, tenure = 0, user, nodeNetwork, jobPid, gpuPid, servesAllMounts } = key;
     const hidden = await this.hiddenPathsFor(user);
     const record = {
       number: this.allocateNumber(),
@@ -423,6 +430,7 @@ export class FileServers {
       nodeNetwork,
       jobPid,
       gpuPid,
+      servesAllMounts,
       mounts: mountTableDigest(),
       token: randomBytes(TOKEN_BYTES).toString('hex'),
       hidden,
@@ -810,15 +818,36 @@ function markNeeded(server: RunningServer): void {
   Object.assign(server, { lastNeededMs: performance.now(), isUnused: false });
 }
 
-function serverKeyOf({ pid, target, user, nodeNetwork, isJob, hasGpus }: Borrower): ServerKey {
-  const key = { target, user: formatUserArg(user), nodeNetwork };
+function serverKeyOf({
+  pid,
+  target,
+  user,
+  nodeNetwork,
+  isJob,
+  hasGpus,
+  servesAllMounts,
+}: Borrower): ServerKey {
+  const key = {
+    target,
+    user: formatUserArg(user),
+    nodeNetwork,
+    ...(servesAllMounts === true && { servesAllMounts }),
+  };
   return { ...key, ...(isJob === true && { jobPid: pid }), ...(hasGpus === true && { gpuPid: pid }) };
 }
 
-function formatServerKey({ target, tenure = 0, user, nodeNetwork, jobPid, gpuPid }: ServerKey): string {
+function formatServerKey({
+  target,
+  tenure = 0,
+  user,
+  nodeNetwork,
+  jobPid,
+  gpuPid,
+  servesAllMounts,
+}: ServerKey): string {
   const gpus = gpuPid === undefined ? '' : `-gpus-${gpuPid}`;
   const network = `${nodeNetwork === true ? 'node' : 'home'}${jobPid === undefined ? '' : `-job-${jobPid}`}${gpus}`;
-  return `${target}.${tenure} ${user} ${network}`;
+  return `${target}.${tenure} ${user} ${network}${servesAllMounts === true ? '-all-mounts' : ''}`;
 }
 
 // The digest includes the mount options, because a remount does not propagate to a server's mount namespace.

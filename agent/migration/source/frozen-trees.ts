@@ -140,11 +140,6 @@ export interface FrozenTree {
   freezeCgroup: string;
   directory: string;
   /**
-   * Callbacks that each release a shared output file that was switched to O_APPEND. They run when the tree is
-   * forgotten, because by then either a deputy holds the file or the flag is no longer needed.
-   */
-  readonly appendReleases: (() => void)[];
-  /**
    * The sending end of the data connection, closed when the tree is forgotten. Undefined if krg-pages has
    * exited.
    */
@@ -345,7 +340,6 @@ export class FrozenTrees {
       record,
       freezeCgroup: this.cgroups.path(freezeCgroupName(record)),
       directory,
-      appendReleases: [],
       pages: undefined,
       phase: 'dumping',
       nextQueryMs: 0,
@@ -406,7 +400,6 @@ export class FrozenTrees {
     if (this.trees.get(tree.record.pid) !== tree) return;
     this.trees.delete(tree.record.pid);
     endDowntime(tree.record.pid);
-    for (const release of tree.appendReleases) release();
     tree.criu?.stopIfUnused();
     tree.pages?.end();
     this.recordStore.remove(tree.record.pid);

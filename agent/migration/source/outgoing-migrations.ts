@@ -24,11 +24,12 @@ import type { ModeChoice } from '../policy/transfer-mode';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
+import { offerSharedFiles, sharedFilesOf } from '../home/shared-files';
 import { connectSender } from '../common/data-link';
 import { dumpOwnerReason, runDump } from './dump';
 import { superviseDump } from './supervise-dump';
 import type { SourceOutcome } from './source-outcome';
-import { markInDoubt, refOfFrozen, type FrozenTree, type FrozenTrees } from './frozen-trees';
+import { markInDoubt, type FrozenTree, type FrozenTrees } from './frozen-trees';
 import { beginFreezing, freezeTree, describeFrozenProcesses, checkCanFreeze } from './freeze-tree';
 import {
   chooseModeFor,
@@ -89,6 +90,7 @@ type Dependencies = Pick<
   | 'departureImages'
   | 'dirtyRates'
   | 'failpoints'
+  | 'fileServers'
   | 'files'
   | 'guestNamespace'
   | 'guests'
@@ -427,13 +429,7 @@ export class OutgoingMigrations {
       channels: facts.channels,
       isPostcopy: mode === 'postcopy' && lazy.length > 0,
     });
-    const { remoteTrees, nativeDirectory } = this.agent;
-    if (tree.record.isOriginal)
-      await remoteTrees.appended.acquire(
-        nativeDirectory,
-        { processes: tree.record.processes.map(refOfFrozen), channels: facts.channels },
-        tree.appendReleases,
-      );
+    if (tree.record.isOriginal) await offerSharedFiles(this.agent, ref.pid, sharedFilesOf(facts.channels));
     stepTimer.end('inspect');
     const streams = await draining;
     if (!tree.record.isOriginal) stepTimer.end('streams');

@@ -31,6 +31,8 @@ import {
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
+import { sharedFilesOf } from '../home/shared-files';
+import { findGuestSharedFiles } from './guest-shared-files';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
 import { compareFiles, identifyFiles, type FileComparison } from '../preflight/file-identity';
 import { FOREIGN_PEER } from '../preflight/plan-descriptors';
@@ -393,7 +395,9 @@ export class TreeInspector {
       (await this.preflightOrUserReason(root, facts)) ??
       this.whyGuestStays(root, facts);
     if (blockingReason !== undefined) return { ...facts, reason: blockingReason };
-    if (root.kind !== 'guest' || nested) return facts;
+    if (nested)
+      return { ...facts, reason: options.isCheckpoint === true ? undefined : this.whyFileStays(root, facts) };
+    if (root.kind !== 'guest') return facts;
     return this.withKnownChannels(root, facts);
   }
 
@@ -544,14 +548,20 @@ export class TreeInspector {
     return status === undefined ? undefined : refusal('memory-incomplete', { status });
   }
 
+  // The description of a nested tree's shared file is on this node's homefs mount, which no file server can use.
+  private whyFileStays(root: NodeProcess, { channels }: TreeFacts): Refusal | undefined {
+    const [file] = hasHomeFiles(this.agent, root) ? sharedFilesOf(channels) : [];
+    return file && refusal('shared-file-needs-homefs', file);
+  }
+
   // Matches a guest's channels (its relayed descriptors) against the guest's record. The channels keep the
   // IDs and properties that the home node assigned. A channel that is not in the record does not lead to the
   // shim but to another process on this node, which prevents the migration.
-  private withKnownChannels(root: NodeProcess, facts: TreeFacts): TreeFacts {
+  private async withKnownChannels(root: NodeProcess, facts: TreeFacts): Promise<TreeFacts> {
     const record = guestRootedAt(this.agent, root)?.record;
     if (record === undefined) return { ...facts, reason: refusal('not-tree-root', { pid: root.pid }) };
     const channelsByKey = new Map(record.channels.map((channel) => [channel.key, channel]));
-    const unknownChannel = facts.channels.find((channel) => !channelsByKey.has(channel.key));
+    const unknownChannel = facts.channels.find(({ kind, key }) => kind !== 'file' && !channelsByKey.has(key));
     const nodeName = this.agent.peers.self.name;
     if (unknownChannel !== undefined)
       return {
@@ -562,13 +572,17 @@ export class TreeInspector {
           node: nodeName,
         }),
       };
-    const channels = facts.channels.map((channel) => ({
-      ...channel,
-      id: channelsByKey.get(channel.key)?.id ?? channel.id,
-      path: channelsByKey.get(channel.key)?.path ?? channel.path,
-      shared: channelsByKey.get(channel.key)?.shared ?? false,
-    }));
-    return { ...facts, channels };
+    const files = await findGuestSharedFiles(this.agent, record, facts);
+    if (!files.ok) return { ...facts, reason: files.error };
+    const streams = facts.channels
+      .filter(({ kind }) => kind !== 'file')
+      .map((channel) => ({
+        ...channel,
+        id: channelsByKey.get(channel.key)?.id ?? channel.id,
+        path: channelsByKey.get(channel.key)?.path ?? channel.path,
+        shared: channelsByKey.get(channel.key)?.shared ?? false,
+      }));
+    return { ...facts, channels: [...streams, ...files.value] };
   }
 
   /**

@@ -18,6 +18,7 @@ import { readMounts } from '../../platform/linux/proc/proc';
 import { prefetchFiles } from '../sandbox/prefetch-files';
 import { findSharedMounts, visibleMounts } from '../sandbox/shared-mounts';
 import type { AgentContext } from '../../context';
+import { sharedFilesOf, type SharedFile } from '../home/shared-files';
 import type { GpuAllocation } from '../trees/gpu-allocations';
 import { checkArrival, checkLocalFiles } from './arrival-checks';
 import { isMappedId } from '../../platform/linux/mapped-users';
@@ -63,6 +64,7 @@ export async function resolveArrivalFiles(
   const refusal = await checkArrival(agent, tree);
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = await findMountsSharedWith(agent, tree, offered);
+  if (offered !== null && bypassesSharedFile(agent, tree, shared)) return ok('needs-home-files');
   if (shared !== 'everything' && offered !== null)
     return offered.token === ''
       ? ok('needs-home-files')
@@ -72,6 +74,17 @@ export async function resolveArrivalFiles(
   return tree.sockets.length === 0 || offered === null
     ? ok({ sandbox: undefined, shared: [], rootOpened: localCheck.value })
     : openNetworkSandbox(agent, tree, offered, localCheck.value);
+}
+
+// A file whose offset stays on the home node must be on homefs. The home node then offers no mount for sharing.
+function bypassesSharedFile(
+  { peers }: Dependencies,
+  { channels, tree }: TreeDescription__Output,
+  shared: 'everything' | readonly string[],
+): boolean {
+  const isBypassed = ({ path }: SharedFile): boolean =>
+    shared === 'everything' || shared.some((mount) => `${path}/`.startsWith(`${mount}/`));
+  return homeNode(tree?.pid ?? 0) !== peers.self.id && sharedFilesOf(channels).some(isBypassed);
 }
 
 async function openNetworkSandbox(

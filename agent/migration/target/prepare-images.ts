@@ -4,7 +4,9 @@ import { renameGhosts } from '../../platform/criu/image-ghosts';
 import { markPrograms } from '../../platform/criu/image-programs';
 import { joinShimSession } from '../../platform/criu/image-sessions';
 import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
-import { startPayload, type ShimPlan } from './shim';
+import { prepareSharedFiles } from '../../platform/criu/image-shared-files';
+import { sharedFilesOf } from '../home/shared-files';
+import { inheritsSharedFiles, startPayload, type ShimPlan } from './shim';
 
 /**
  * Edits the images in `plan.directory`.
@@ -19,6 +21,7 @@ export async function prepareImages(plan: ShimPlan, isLazy: boolean): Promise<Re
   const ghostRefusal = await renameGhosts(directory, user, sandbox?.hasFiles === true ? 'served' : 'local');
   if (ghostRefusal !== undefined) return refused(ghostRefusal);
   if (description.shimPid > 0 && !description.keepsSession) joinShimSession(directory, description.shimPid);
+  prepareSharedFiles(directory, sharedFilesOf(description.channels), inheritsSharedFiles(plan));
   const start = startPayload(plan, isLazy);
   if (user !== 'root') prepareImagesForUser(directory, user);
   markPrograms(directory);

@@ -5,6 +5,9 @@ import { makeTraversable, makePrivateDirectory } from '../../platform/daemon/pri
 import { join } from 'node:path';
 import { homeNode, ownerUid, type Owner, type TreeDescription__Output } from '../../../proto';
 import type { AgentContext } from '../../context';
+import { sharedFileKey } from '../../platform/criu/image-shared-files';
+import { sendSharedFiles, sharedFilesOf } from '../home/shared-files';
+import { refusal, RefusalError } from '../../../proto/errors';
 import { holderArgument } from '../sandbox/holder';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { startDaemon } from '../../platform/linux/child-process';
@@ -36,10 +39,13 @@ type Dependencies = Pick<
   | 'cgroups'
   | 'config'
   | 'failpoints'
+  | 'files'
   | 'guestNamespace'
   | 'killRelay'
   | 'nativeDirectory'
   | 'nativeSockets'
+  | 'remoteTrees'
+  | 'table'
   | 'peers'
 >;
 
@@ -101,7 +107,11 @@ export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<Pla
   try {
     const answer = link.expect([FRAME.planned, FRAME.failed], PLAN_TIMEOUT_MS);
     link.send(FRAME.plan, payload);
-    const { type, payload: output } = await answer;
+    const address = filesAddress(agent, plan);
+    const [{ type, payload: output }] = await Promise.all([
+      answer,
+      address && sendSharedFiles(agent, plan.pid, sharedFilesOf(plan.description.channels), address),
+    ]);
     if (type === FRAME.failed) throw new Error(decodeControl('ShimFailure', output).reason);
     return { link, payload, notifyFilter };
   } catch (error) {
@@ -131,6 +141,20 @@ export async function reuseOrStartShim(
   earlyShim.link.send(FRAME.abort);
   await waitForClose(earlyShim.link); // The next shim needs the same socket name.
   return planShim(agent, plan);
+}
+
+/** Whether the tree inherits the real descriptions of shared files, because no file server stands in between. */
+export function inheritsSharedFiles({ description, sandbox }: ShimPlan): boolean {
+  return sandbox?.hasFiles !== true && sharedFilesOf(description.channels).length > 0;
+}
+
+// Returns the address at which the shim receives those descriptions. Only the home node has them.
+function filesAddress({ nativeSockets, peers }: Dependencies, plan: ShimPlan): string | undefined {
+  if (!inheritsSharedFiles(plan)) return undefined;
+  const [file] = sharedFilesOf(plan.description.channels);
+  if (file !== undefined && homeNode(plan.pid) !== peers.self.id)
+    throw new RefusalError(refusal('shared-file-needs-homefs', file));
+  return nativeSockets.address('shim-files', pagesId(plan));
 }
 
 async function startShim(
@@ -220,6 +244,7 @@ function planPayload(
     sandboxHolder: sandbox && holderArgument(sandbox),
     mappedUid: sandbox?.mappedUid,
     notifyFilter,
+    filesAddress: filesAddress(agent, plan),
     channels: channels.filter(({ fd }) => fd >= 0).map(planChannel),
     ...(terminals && {
       ptys: terminals.internal,
@@ -283,16 +308,16 @@ export function startLaunch(shim: NativeLink, pid: number, program: Buffer): voi
  *
  * @param isLazy true for post-copy, where the images omit some memory
  */
-export function startPayload(
-  { pid, description, owner, directory, sandbox, handedFiles = [] }: ShimPlan,
-  isLazy: boolean,
-): Buffer {
+export function startPayload(plan: ShimPlan, isLazy: boolean): Buffer {
+  const { pid, description, owner, directory, sandbox, handedFiles = [] } = plan;
   // With a sandbox or a user, CRIU was started in the image directory.
   const imageDirectory = sandbox === undefined && owner.kind === 'root' ? directory : '.';
-  // CRIU reopens file channels by path, so only the other channels are inherited.
+  // On a remote node, CRIU reopens the shared files by path.
+  const files = inheritsSharedFiles(plan) ? sharedFilesOf(description.channels) : [];
   const inherited = description.channels.filter((channel) => channel.fd >= 0 && channel.kind !== 'file');
   const inherit = [
     ...inherited.map(({ id, kind, key }) => ({ fd: FIRST_CHANNEL_FD + id, kind, key })),
+    ...files.map((file) => ({ fd: FIRST_CHANNEL_FD + file.id, kind: 'file', key: sharedFileKey(file) })),
     ...inheritFdEntries(handedFiles),
   ];
   const ptySizes =

@@ -30,7 +30,6 @@ import {
   isInOtherNetworkNamespace,
   type NativeSockets,
 } from '../../platform/native/native-sockets';
-import type { AppendedFiles, RemoteWriter } from '../../platform/native/open-files';
 import type { Peers } from '../../cluster/rpc/peers';
 import {
   attempt,
@@ -101,9 +100,8 @@ interface RemoteTreeEvents {
 }
 
 /** The deputies and the relay of one migrated process tree. */
-export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements RemoteWriter {
+export class RemoteTree extends EventEmitter<RemoteTreeEvents> {
   private readonly deputies = new Map<number, NativeLink>();
-  private readonly keptAppendChannels = new WeakMap<NativeLink, Set<number>>();
   /** The deputies that have been sent FRAME.nodeSilent since the relay was last up. */
   private warnedDeputies = new WeakSet<NativeLink>();
   private readonly exitStatuses = new Map<number, number>();
@@ -169,7 +167,6 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   constructor(
     public record: HomeRecord,
     private readonly sockets: NativeSockets,
-    private readonly appended: Pick<AppendedFiles, 'has'>,
     private readonly peers: Peers,
     private readonly limits: FailureTimeouts,
     private readonly log: Logger,
@@ -730,39 +727,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (this.isReplayBufferFull) this.emit('full');
   }
 
-  appends(key: string): boolean {
-    return this.record.pids.some(
-      (pid) =>
-        !this.exitStatuses.has(pid) && this.appendChannelsOf(pid).some((channel) => channel.key === key),
-    );
-  }
-
-  private appendChannelsOf(pid: number): ChannelRecord[] {
-    return this.record.channels.filter(
-      (channel) => channel.pid === pid && channel.kind === 'file' && channel.shared,
-    );
-  }
-
-  leaveAppended(key: string): void {
-    for (const [pid, deputyLink] of this.deputies)
-      for (const channel of this.exitStatuses.has(pid) ? this.appendChannelsOf(pid) : [])
-        if (channel.key === key) this.sendKeepAppend(deputyLink, channel.id);
-  }
-
-  // Sends the frame only once per link, because a remote node can repeat FRAME.exit to a stopped deputy.
-  private sendKeepAppend(deputyLink: NativeLink, channel: number): void {
-    const channels = this.keptAppendChannels.get(deputyLink) ?? new Set();
-    if (channels.has(channel)) return;
-    this.keptAppendChannels.set(deputyLink, channels.add(channel));
-    deputyLink.send(FRAME.keepAppend, encodeControl('KeepAppend', { channel }));
-  }
-
-  // A deputy exits on receiving FRAME.exit and clears the O_APPEND flags that krg set. The deputy must first
-  // learn which files other migrated processes still append to.
   private recordExit(frame: ReceivedFrame): void {
     const { pid, waitStatus } = decodeControl('ProcessStatus', frame.payload);
     this.exitStatuses.set(pid, waitStatus);
-    for (const { key } of this.appendChannelsOf(pid)) if (this.appended.has(key)) this.leaveAppended(key);
   }
 
   private holderOf(channel: number): number | undefined {

@@ -20,7 +20,6 @@ import { isSignalExit, RemoteTree, type FailureTimeouts } from './remote-tree';
 import { DeferredWrites } from '../../platform/daemon/deferred-writes';
 import type { Journal, Logger } from '../../platform/daemon/log';
 import { describeStatus } from '../../platform/wire/frames';
-import { AppendedFiles } from '../../platform/native/open-files';
 import type { NativeSockets } from '../../platform/native/native-sockets';
 import { hasCapability } from '../../../proto/capabilities';
 import { effectiveSetsFor } from '../../../proto/capability-cgroup';
@@ -77,7 +76,6 @@ export class RemoteTrees {
   >();
   /** For each checkpoint in progress, by transfer token: the receiver of the checkpoint's manifest. */
   readonly checkpointManifests = new Map<string, { add(request: TransferEnd__Output): void }>();
-  readonly appended = new AppendedFiles(() => this.all());
   /**
    * Requests an immediate checkpoint of a tree, as when its replay buffers are full. Set by the checkpoint module.
    */
@@ -396,7 +394,7 @@ export class RemoteTrees {
   }
 
   private track(record: HomeRecord): RemoteTree {
-    const tree = new RemoteTree(record, this.sockets, this.appended, this.peers, this.limits, this.log);
+    const tree = new RemoteTree(record, this.sockets, this.peers, this.limits, this.log);
     tree.barriers = () => this.barriersOf(tree.record);
     tree.hasJobCheckpoint = () =>
       tree.record.pids.some((pid) => this.hasJobCheckpoint(pid, tree.record.startTicks?.[pid]));

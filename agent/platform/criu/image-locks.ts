@@ -82,8 +82,8 @@ export function inheritLockedFiles(
   );
 }
 
-// Returns the ID in files.img of the open file behind a descriptor.
-function fileIdOf(directory: string, { pid, fd }: Pick<ImageLock, 'pid' | 'fd'>): number {
+/** Returns the ID in files.img of the open file behind a descriptor. */
+export function fileIdOf(directory: string, { pid, fd }: Pick<ImageLock, 'pid' | 'fd'>): number {
   const read = (name: string): Buffer[] =>
     entriesOf(readImage(join(directory, name))).map(({ message }) => message);
   const [ids = Buffer.alloc(0)] = read(`ids-${pid}.img`);

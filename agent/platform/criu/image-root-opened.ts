@@ -18,9 +18,11 @@ import {
 import { NumberSet } from '../../../proto/number-set';
 import { O_ACCMODE, O_PATH } from '../linux/open-flags';
 
-const FILES = 'files.img';
-const FILE_REG = 3; // file_entry of images/fdinfo.proto
-const REG = { id: 1, flags: 2, pos: 3, name: 6 } as const; // reg_file_entry of images/regfile.proto
+export const FILES = 'files.img';
+export const FILE_REG = 3; // file_entry of images/fdinfo.proto
+export const REG = { id: 1, flags: 2, pos: 3, name: 6 } as const; // reg_file_entry of images/regfile.proto
+/** Starts the name of each file that `redirectOpenFile` has redirected. */
+export const HANDED_KEY_PREFIX = 'krg-handed-';
 const REMAPS = 'remap-fpath.img'; // remap_file_path_entry
 const REMAPPED_FILE = 1;
 // Flags of a file that CRIU itself opened for the dump, such as the working directory. A file that the
@@ -73,7 +75,7 @@ export function redirectOpenFile(
   id: number,
   from: Pick<InheritedFile, 'dev' | 'uniqueId' | 'path'>,
 ): InheritedFile | undefined {
-  const key = `krg-handed-${id}`;
+  const key = `${HANDED_KEY_PREFIX}${id}`;
   let inherited: InheritedFile | undefined;
   changeImage(directory, FILES, (image) =>
     changeEntries(image, (entry) =>

@@ -34,6 +34,7 @@ export type NativeKind =
   | 'init'
   | 'init-filters'
   | 'shim'
+  | 'shim-files'
   | 'pages-serve'
   | 'pages-fetch'
   | 'homefs-home'

@@ -4,6 +4,7 @@ import { encodeControl, type Inputs } from '../wire/control';
 
 const REQUEST_NAMES = {
   locks: 'LockHandover',
+  share: 'SharedFiles',
   'clear-robust-lists': 'ExpectedProcesses',
   'semaphore-user': 'SemaphoreSearch',
   'hand-over-local': 'SocketHandover',

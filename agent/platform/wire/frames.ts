@@ -21,10 +21,11 @@ const DEPUTY_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
   FRAME.eof,
   FRAME.hup,
   FRAME.tty,
+  FRAME.offset,
 ]);
 const DEPUTY_PROCESS_FRAMES: ReadonlySet<number> = new Set([FRAME.signal, FRAME.groupSignal]);
 // The frame types whose raw payload starts with a channel ID. A shim may send all of these types.
-const CHANNEL_FRAMES: ReadonlySet<number> = new Set([...DEPUTY_CHANNEL_FRAMES, FRAME.offset, FRAME.demand]);
+const CHANNEL_FRAMES: ReadonlySet<number> = new Set([...DEPUTY_CHANNEL_FRAMES, FRAME.demand]);
 // The messages of a shim that name a process, by frame type.
 const SHIM_PROCESS_MESSAGES = new Map<
   number,

@@ -111,10 +111,9 @@ export function encodeDescriptors(
     const channel = channels.find((candidate) => belongsToChannel(candidate, fd, earlier ?? fd.fd));
     if (channel !== undefined) descriptors.push({ fd: fd.fd, channel: channel.id, flags: fd.flags });
     else if (earlier !== undefined) descriptors.push({ fd: fd.fd, duplicateOf: earlier });
-    else if (canOpenByPath(fd)) {
-      const flags = fd.flags | (isWrittenByOthers(fd, channels) ? constants.O_APPEND : 0);
-      descriptors.push({ fd: fd.fd, path: fd.link, flags, offset: isRegular(fd) ? fd.pos : 0 });
-    } else return refuse('launch-descriptor-without-path', { path: fd.link, fd: fd.fd });
+    else if (canOpenByPath(fd))
+      descriptors.push({ fd: fd.fd, path: fd.link, flags: fd.flags, offset: isRegular(fd) ? fd.pos : 0 });
+    else return refuse('launch-descriptor-without-path', { path: fd.link, fd: fd.fd });
   }
   return ok(descriptors);
 }
@@ -146,17 +145,8 @@ export function planFileStreams(
   return ok(streams);
 }
 
-// Returns whether processes on the home node also write through this open file description. The target then
-// opens the file with O_APPEND, and the home node switches the other writers to O_APPEND during the launch.
-function isWrittenByOthers(fd: ProcFd, channels: readonly ChannelPlan[]): boolean {
-  return (
-    isRegular(fd) &&
-    channels.some(({ kind, shared, key }) => kind === 'file' && shared && key === channelKey('file', fd))
-  );
-}
-
 // A regular file belongs to a channel only if the file is relayed as a stream. Otherwise the file is reopened
-// by path, even if processes on the home node share the open file description.
+// by path. The shim recognizes a shared file by its channel's descriptor number.
 function belongsToChannel(channel: ChannelPlan, fd: ProcFd, first: number): boolean {
   switch (channel.kind) {
     case 'pipe':

@@ -24,8 +24,6 @@ import { encodeControl } from '../../platform/wire/control';
 import { encodeFrame, FRAME } from '../../platform/wire/frames';
 import type { RunClient } from './run-client';
 import { asDeputy, toAttributes } from '../../migration/trees/process-attributes';
-import { toOwner } from '../../platform/linux/proc/credentials';
-import { processRef } from '../../platform/linux/proc/process-ref';
 
 type Dependencies = Pick<
   AgentContext,
@@ -114,7 +112,6 @@ class Launch {
   /** The result of the step `describe`. Only later steps read the result. */
   private description!: LaunchDescription;
   private fileServer: BorrowedServer | undefined;
-  private readonly appendReleases: (() => void)[] = [];
 
   constructor(
     private readonly agent: Dependencies,
@@ -135,7 +132,8 @@ class Launch {
       participants: [this.failpoints(), this.files(), this.krgrun()],
       describe: () => this.describe(),
       prepare: () => this.prepare(),
-      dump: () => this.acquireAppendedFiles(),
+      // A launch has nothing to dump, because `Prepare` has described the whole program.
+      dump: () => agent.failpoints.trigger('launch-prepared'),
       writeRecord: () => this.writeRecord(),
       endSource: () => this.joinDeputy(),
       thawSource: () => Promise.resolve(), // krgrun receives the refusal from the caller
@@ -172,19 +170,6 @@ class Launch {
     this.fileServer = (await prepareTarget(this.agent, this.target, subject, request)).files;
   }
 
-  // A launch has nothing to dump, because `Prepare` has described the whole program.
-  private async acquireAppendedFiles(): Promise<void> {
-    const { remoteTrees, nativeDirectory, failpoints } = this.agent;
-    const { process, user, channels } = this.request.facts;
-    await failpoints.trigger('launch-prepared');
-    const launcher = { ...processRef(process, toOwner(user)), pid: process.pid };
-    await remoteTrees.appended.acquire(
-      nativeDirectory,
-      { processes: [launcher], channels },
-      this.appendReleases,
-    );
-  }
-
   private failpoints(): Participant {
     const { failpoints } = this.agent;
     return {
@@ -208,10 +193,7 @@ class Launch {
         const reason = await movedFileReason(this.agent.files, files);
         if (reason !== undefined) throw new RefusalError(reason);
       },
-      release: () => {
-        this.fileServer?.release();
-        this.appendReleases.forEach((release) => release());
-      },
+      release: () => this.fileServer?.release(),
     };
   }
 

@@ -184,17 +184,12 @@ int do_read(struct request *request) {
     return result;
 }
 
-/*
- * Whether a killed worker process already appended `data`. Searches everything after offset `before`, because
- * other processes may have appended before and after the data.
- */
-static bool was_appended(int file, uint64_t before, const void *data, size_t size) {
-    struct stat now;
-    if (fstat(file, &now) != 0 || (uint64_t)now.st_size < before + size) return false;
-    size_t length = (size_t)now.st_size - before;
+bool was_written(int file, uint64_t from, uint64_t to, const void *data, size_t size) {
+    if (to < from + size) return false;
+    size_t length = to - from;
     char *tail = length <= 2 * MAX_DATA_BYTES ? malloc(length) : NULL;
     int reader = tail != NULL ? reopen(file, O_RDONLY) : -1;
-    ssize_t got = reader >= 0 ? pread(reader, tail, length, (off_t)before) : -1;
+    ssize_t got = reader >= 0 ? pread(reader, tail, length, (off_t)from) : -1;
     bool found = got > 0 && memmem(tail, (size_t)got, data, size) != NULL;
     if (reader >= 0) close(reader);
     free(tail);
@@ -204,9 +199,11 @@ static bool was_appended(int file, uint64_t before, const void *data, size_t siz
 static ssize_t append_once(struct request *request, int file, const void *data, size_t size) {
     struct stat now = {0};
     uint64_t *before = &request->in_flight->prior_state; /* file size before the append, plus 1; 0: unset */
-    if (request->is_in_doubt && *before != 0 && was_appended(file, *before - 1, data, size))
+    const bool has_size = fstat(file, &now) == 0;
+    if (request->is_in_doubt && *before != 0 &&
+        was_written(file, *before - 1, (uint64_t)now.st_size, data, size))
         return (ssize_t)size;
-    if (fstat(file, &now) == 0) *before = (uint64_t)now.st_size + 1;
+    if (has_size) *before = (uint64_t)now.st_size + 1;
     ssize_t length = pwritev2(file, &(struct iovec){(void *)(uintptr_t)data, size}, 1, 0, RWF_APPEND);
     /* Another process appended at the same time if the file grew by more. */
     if (length > 0 && fstat(file, &now) == 0 && (uint64_t)now.st_size != *before - 1 + (uint64_t)length)

@@ -33,3 +33,9 @@ int do_fsync(struct request *request);
 int do_fallocate(struct request *request);
 int do_lseek(struct request *request);
 int do_copy(struct request *request);
+
+/*
+ * Whether a killed worker process has already written `data` between the offsets `from` and `to`. Searches
+ * the whole range, because other processes may have written before and after the data.
+ */
+bool was_written(int file, uint64_t from, uint64_t to, const void *data, size_t size);

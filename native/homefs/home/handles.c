@@ -24,6 +24,7 @@ struct handle {
     struct hold hold;
     bool closing;
     struct mapper mapper;
+    struct shared_file shared;
     uint64_t failed_inode; /* from mark_failed_writeback(), or 0 */
     uint32_t next;         /* next slot in the free list */
 };
@@ -69,6 +70,7 @@ uint64_t add_handle(int fd, struct hold hold, struct mapper mapper) {
         handle->hold = hold;
         handle->closing = false;
         handle->mapper = mapper;
+        handle->shared = (struct shared_file){.fd = -1};
         handle->failed_inode = 0;
         if (index > highest) highest = index;
         handle->generation++;
@@ -125,6 +127,10 @@ int pin_handle(uint64_t number) {
     if (fd >= 0) handle->users++;
     pthread_mutex_unlock(&state_lock);
     return fd;
+}
+
+struct shared_file *shared_file_of(uint64_t number) {
+    return &handles[slot_of_handle(number)].shared;
 }
 
 uint32_t mapping_tree_pid(uint64_t number) {
@@ -204,7 +210,7 @@ size_t describe_failed_writebacks(unsigned char *into, size_t capacity) {
  * leaks the descriptor.
  */
 static void free_locked(struct handle *handle) {
-    int fd = handle->fd, busy_mount = handle->busy_mount;
+    int fd = handle->fd, busy_mount = handle->busy_mount, shared_fd = handle->shared.fd;
     if (!handle->closing || handle->users > 0) return;
     drop_hold_locked(handle);
     handle->generation++;
@@ -212,6 +218,7 @@ static void free_locked(struct handle *handle) {
     handle->next = first_free;
     first_free = (uint32_t)(handle - handles);
     close(fd);
+    if (shared_fd >= 0) close(shared_fd);
     if (busy_mount >= 0) close(busy_mount);
 }
 
@@ -274,6 +281,7 @@ size_t list_handle_descriptors(int *into, size_t count) {
         if (handles[i].generation % 2 == 0 || handles[i].closing) continue;
         into[count++] = handles[i].fd;
         if (handles[i].busy_mount >= 0) into[count++] = handles[i].busy_mount;
+        if (handles[i].shared.fd >= 0) into[count++] = handles[i].shared.fd;
         if (handles[i].hold.fd != 0) into[count++] = handles[i].hold.fd;
     }
     return count;

@@ -8,8 +8,6 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-enum { MAX_HANDLES = 1 << 16 };
-
 /* Allocates the table in shared memory. Call before supervise_worker(). */
 void init_handles(void);
 /* Rebuilds the free list. Call at the start of each worker process. */
@@ -25,6 +23,20 @@ struct mapper {
 struct hold {
     uint32_t node;
     int fd; /* from deny_writes() (busy-programs.h) or share_hold(), or 0 */
+};
+
+/* The open file description at home to which a handle is bound (shared-files.h). */
+struct shared_file {
+    int fd;             /* -1: the handle is not bound */
+    int64_t expected;   /* the guest's offset, unless the guest has called lseek(2) since its last transfer */
+    int64_t shift;      /* krg-offsets is about to add this distance to the guest's offset */
+    bool is_guest_idle; /* no transfer has followed PROBE_BEGIN */
+    bool may_be_splicing; /* the last transfer had TRANSFER_SPLICES, so the guest's offset may be obsolete */
+    /* The last transfer, whose request may arrive again. `start` is the offset at home. */
+    struct {
+        uint64_t unique;
+        int64_t start, length;
+    } last;
 };
 
 /* Takes over `fd` and `hold`. Returns the handle, or 0 if the table is full. */
@@ -85,6 +97,9 @@ bool is_near_handle_limit(void);
 /* Returns the handle's descriptor, valid until unpin_handle(), or -EBADF. */
 int pin_handle(uint64_t handle);
 void unpin_handle(uint64_t handle);
+
+/* Returns the state of a pinned handle. The state is in shared memory, and the handle owns the descriptor. */
+struct shared_file *shared_file_of(uint64_t handle);
 
 /* Closes the handle once it is no longer pinned. An unknown handle counts as already closed. */
 void close_handle(uint64_t handle);

@@ -147,7 +147,7 @@ static void init_home(void) {
 }
 
 static void close_leaked_descriptors(void) {
-    static int kept[MAX_NODES + 3 * MAX_HANDLES + (1 << 14)];
+    static int kept[MAX_NODES + 4 * MAX_HANDLES + (1 << 14)];
     size_t count = list_node_descriptors(kept, 0);
     count = list_handle_descriptors(kept, count);
     count = list_owner_descriptors(kept, count);

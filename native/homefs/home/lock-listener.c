@@ -1,12 +1,14 @@
 /*
  * Endpoint for the transfer of file locks during a migration, in the homefs file server on the home node.
  * Exchanges lock descriptors over a Unix socket, and handles the agent's migration frames. incoming-locks.c
- * stores the descriptors that arrive.
+ * stores the descriptors that arrive. The descriptions of shared files (shared-files.h) arrive in the same
+ * way.
  */
 #include "homefs/home/lock-listener.h"
 
 #include "homefs/home/incoming-locks.h"
 #include "homefs/home/locks.h"
+#include "homefs/home/shared-files.h"
 #include "lib/agent-link.h"
 #include "lib/errors.h"
 #include "lib/root-socket.h"
@@ -29,6 +31,7 @@ int lock_listener_descriptor(void) {
 }
 
 static bool accept_lock_copy(const struct lock_copy *lock, int fd) {
+    if (lock->kind == LOCK_KIND_SHARED_FILE) return offer_shared_file(lock->pid, lock->id, fd);
     bool is_process_lock = lock->kind == LOCK_KIND_PROCESS;
     if (is_process_lock && adopt_process_locks(lock, fd)) return true;
     if (is_process_lock && !is_being_restored(lock->pid)) {
@@ -49,6 +52,7 @@ void handle_migration_frame(const struct frame *frame) {
     MigrationEnd *end = UNPACK_OR_EXIT(migration_end, frame);
     for (size_t i = 0; i < end->n_pids; i++) {
         remove_incoming_process(end->pids[i]);
+        withdraw_shared_files(end->pids[i]);
         if (end->arrival != ARRIVAL__ARRIVED)
             drop_process_locks(end->pids[i], end->arrival == ARRIVAL__RETURNED_HOME);
     }

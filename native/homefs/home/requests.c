@@ -16,6 +16,7 @@
 #include "homefs/home/name-log.h"
 #include "homefs/home/name-requests.h"
 #include "homefs/home/savepoints.h"
+#include "homefs/home/shared-files.h"
 #include "homefs/home/special-files.h"
 
 #include <errno.h>
@@ -88,8 +89,8 @@ static const struct operation OPERATIONS[] = {
     [FUSE_RENAME] = {do_rename, sizeof(struct fuse_rename_in), .names = 2},
     [FUSE_LINK] = {do_link, sizeof(struct fuse_link_in), .names = 1},
     [FUSE_OPEN] = {do_open, sizeof(struct fuse_open_in)},
-    [FUSE_READ] = {do_read, sizeof(struct fuse_read_in)},
-    [FUSE_WRITE] = {do_write, sizeof(struct fuse_write_in)},
+    [FUSE_READ] = {do_read_or_shared, sizeof(struct fuse_read_in)},
+    [FUSE_WRITE] = {do_write_or_shared, sizeof(struct fuse_write_in)},
     [FUSE_STATFS] = {do_statfs},
     [FUSE_RELEASE] = {do_release, sizeof(struct fuse_release_in)},
     [FUSE_FSYNC] = {do_fsync, sizeof(struct fuse_fsync_in)},
@@ -103,7 +104,7 @@ static const struct operation OPERATIONS[] = {
     [FUSE_READDIR] = {do_readdir, sizeof(struct fuse_read_in)},
     [FUSE_RELEASEDIR] = {do_release, sizeof(struct fuse_release_in)},
     [FUSE_FSYNCDIR] = {do_fsync, sizeof(struct fuse_fsync_in)},
-    [FUSE_GETLK] = {do_getlk, sizeof(struct fuse_lk_in)},
+    [FUSE_GETLK] = {do_getlk_or_probe, sizeof(struct fuse_lk_in)},
     [FUSE_SETLK] = {do_setlk, sizeof(struct fuse_lk_in)},
     [FUSE_SETLKW] = {do_setlk, sizeof(struct fuse_lk_in)},
     [FUSE_ACCESS] = {do_access, sizeof(struct fuse_access_in)},

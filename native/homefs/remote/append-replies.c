@@ -37,10 +37,12 @@ static bool take_read_bit(uint64_t node) {
 
 /*
  * Only direct I/O names a lock owner. A descriptor that got O_APPEND from fcntl(2) writes through the page
- * cache, and keeps the last page locked until the reply, so an invalidation would deadlock.
+ * cache, and keeps the last page locked until the reply, so an invalidation would deadlock. A write to a
+ * shared file can also land behind the offset that the kernel assumes.
  */
 static bool is_direct_append(const struct fuse_write_in *write) {
-    return (write->flags & O_APPEND) != 0 && (write->write_flags & FUSE_WRITE_LOCKOWNER) != 0;
+    const bool appends = (write->flags & O_APPEND) != 0 || (write->write_flags & TRANSFER_USES_OFFSET) != 0;
+    return appends && (write->write_flags & FUSE_WRITE_LOCKOWNER) != 0;
 }
 
 bool reply_after_invalidating(const struct fuse_in_header *in, uint64_t kernel_unique,

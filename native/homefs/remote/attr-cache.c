@@ -128,8 +128,10 @@ static int serve_attributes(const struct cache_entry *cached, struct fuse_attr_o
     return (int)sizeof *out;
 }
 
+/* A reader with O_APPEND needs a handle of its own, because that is how a shared file is opened. */
 static bool is_read_only(const struct fuse_in_header *in) {
-    return (((const struct fuse_open_in *)(const void *)(in + 1))->flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
+    const struct fuse_open_in *open = (const void *)(in + 1);
+    return (open->flags & (O_ACCMODE | O_TRUNC | O_APPEND)) == O_RDONLY;
 }
 
 /* Returns the kernel's file handle for a new user of a shared handle. No two opens get the same value. */

@@ -16,6 +16,7 @@
 #include "homefs/remote/held-calls.h"
 #include "homefs/remote/mapped-reads.h"
 #include "homefs/remote/request-origin.h"
+#include "homefs/remote/shared-transfers.h"
 #include "lib/agent-link.h"
 #include "lib/byte-queue.h"
 #include "lib/clock.h"
@@ -67,6 +68,7 @@ static pthread_cond_t interrupted = PTHREAD_COND_INITIALIZER, answered = PTHREAD
 
 void init_fuse_device(int device, int mounter) {
     init_fuse_connections(device, mounter);
+    init_shared_transfers();
     stats = allocate_shared(sizeof *stats, false);
 }
 
@@ -255,6 +257,10 @@ static void handle_request(struct fuse_in_header *in) {
         reply_to_kernel(kernel_unique, -EACCES, NULL, 0);
         return;
     }
+    if (copies_shared_file(in)) {
+        reply_to_kernel(kernel_unique, -EOPNOTSUPP, NULL, 0);
+        return;
+    }
     note_page_read(in);
     int cached_result = serve_from_cache(in, sequence, body);
     if (cached_result != CACHE_MISS) {
@@ -267,6 +273,7 @@ static void handle_request(struct fuse_in_header *in) {
     if (in->opcode == FUSE_FORGET || in->opcode == FUSE_BATCH_FORGET) forget_files(in);
     if (ports != NULL && is_observable(in)) await_port_barrier(ports);
     mark_mapped_read(in);
+    mark_shared_transfer(in);
     mark_opening_lookup(in);
     if (!hold_request(in, kernel_unique)) forward_request(in, kernel_unique, request_tree_pid(in));
 }

@@ -1,6 +1,5 @@
 // Tests regular files that a migrated program shares with processes on its home node. Every write must appear
-// exactly once, and no data may be read twice. While writers on different nodes share an open file, krg sets
-// O_APPEND on the file, and must clear the flag afterwards.
+// exactly once, and no data may be read twice. shared-offsets.test.ts has the cases that seek.
 import type { Lab } from '../../helpers/lab';
 import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';
@@ -33,7 +32,7 @@ for i in range(150):
     while i == 140 and not os.path.exists("${GO}.moved"): time.sleep(0.01)' $1; }
 `;
 
-test('overwrites no line when one of two writers of an open file migrates, and clears O_APPEND afterwards', async () => {
+test('overwrites no line when one of two writers of an open file migrates', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}${WRITER}
@@ -48,7 +47,7 @@ head -1 ${LOG}; tail -1 ${LOG}; sort ${LOG} | md5sum`,
   expect(migrated).toBe(baseline);
 });
 
-test('keeps appending for the second of two migrated writers after the first exits, on any descriptor', async () => {
+test('keeps the offset shared for the second of two migrated writers after the first exits, on any descriptor', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}${WRITER}
@@ -117,17 +116,6 @@ test('overwrites no line when concurrent remote launches share one output file',
     `cd ${scratch.path}; seq 4 | xargs -P 4 -n 1 krgrun --node n2 sh -c 'sleep 0.5; echo $0' > launched; sort launched`,
   ]);
   expect(done.stdout).toBe('1\n2\n3\n4\n');
-});
-
-test('clears O_APPEND again after a failed migration', async () => {
-  const result = await lab.exec('n1', [
-    'bash',
-    '-c',
-    `${SETUP}${WRITER}
-exec 8> ${LOG} 9> /run/only-here; (writer a >&8) & a=$!
-migrate $a n2; echo $?; until [ "$(append 8)" = "append False" ]; do sleep 0.05; done; echo as before; kill $a`,
-  ]);
-  expect(result.stdout).toBe('1\nas before\n');
 });
 
 test('migrates a program whose file, directory and cgroup names are not valid UTF-8', async () => {

@@ -79,7 +79,6 @@ static void play(struct reader input) {
     deputy.sentinel.fd = -1;
     add_channels(streams);
     open_channels(streams, CONTROL(deputy_plan, .pid = GUEST_PID));
-    home_files_prepare(streams);
     home_tty_prepare(&deputy.tty, streams);
     streams->ready = true;
     run_relay(&deputy.relay, &ROLE, GUEST_PID, input);

@@ -54,7 +54,6 @@ function outsideFacts(overrides: Partial<OutsideFacts> = {}): OutsideFacts {
     mounts: new Set([31]),
     sharedFiles: new Map(),
     keptLocks: new Set(),
-    appended: new Set(),
     ...overrides,
   };
 }
@@ -314,23 +313,17 @@ const SHARED = {
   ]),
 };
 
-test('uses one channel for an open file shared with outside processes, if written at its end or read', () => {
-  const file = (overrides: Partial<ProcFd>, facts: Partial<OutsideFacts> = {}): unknown =>
-    planDescriptors(
-      [fd(1, '/tmp/out', overrides), fd(5, '/tmp/out', overrides)],
-      outsideFacts({ ...SHARED, ...facts }),
-    ).channels;
+test('uses one channel for an open file shared with outside processes, unless the file is only appended to', () => {
+  const file = (overrides: Partial<ProcFd>): unknown =>
+    planDescriptors([fd(1, '/tmp/out', overrides), fd(5, '/tmp/out', overrides)], outsideFacts(SHARED))
+      .channels;
   expect(file({ flags: 1, pos: 9, size: 9 })).toMatchObject([
     { kind: 'file', direction: 'out', path: '/tmp/out', key: 'file[1f:a]', shared: true },
   ]);
-  // The offset exceeds the size because the process has written since the size was read.
-  expect(file({ flags: 1, pos: 10, size: 9 })).toMatchObject([{ direction: 'out', shared: true }]);
-  expect(file({ flags: 0, pos: 5, size: 9 })).toMatchObject([{ direction: 'in', shared: false }]);
-  expect(file({ flags: 2, pos: 0, size: 9 })).toMatchObject([{ direction: 'io', shared: false }]);
+  expect(file({ flags: 1, pos: 3, size: 9 })).toMatchObject([{ kind: 'file', direction: 'out' }]);
+  expect(file({ flags: 0, pos: 5, size: 9 })).toMatchObject([{ kind: 'file', direction: 'in' }]);
+  expect(file({ flags: 2 | 0o2000, pos: 0, size: 9 })).toMatchObject([{ kind: 'file', direction: 'io' }]);
   expect(file({ flags: 1 | 0o2000, pos: 5, size: 9 })).toEqual([]);
-  expect(file({ flags: 1 | 0o2000, pos: 5, size: 9 }, { appended: new Set(['26:10']) })).toMatchObject([
-    { direction: 'out', shared: true },
-  ]);
 });
 
 test('leaves an open file that is not shared with outside processes to CRIU', () => {
@@ -338,20 +331,6 @@ test('leaves an open file that is not shared with outside processes to CRIU', ()
     channels: [],
     reason: undefined,
   });
-});
-
-test.each([
-  [
-    'writing into the middle of a file together with others',
-    '/tmp/out',
-    { flags: 1, pos: 3, size: 9 },
-    {},
-    refusalLike('shared-file-offset', '/tmp/out'),
-  ],
-])('refuses to migrate a tree that is %s', (_name, link, overrides, facts, expectedMessage) => {
-  expect(planDescriptors([fd(1, link, overrides)], outsideFacts({ ...SHARED, ...facts })).reason).toEqual(
-    expectedMessage,
-  );
 });
 
 test('accepts flock and OFD locks that stay at home with the open file, and refuses other locks', () => {

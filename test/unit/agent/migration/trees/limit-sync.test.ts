@@ -27,7 +27,6 @@ async function sentLimits(
     record as unknown as HomeRecord,
     {} as never,
     {} as never,
-    {} as never,
     { remote_timeout_s: 60 },
     {} as never,
   );

@@ -32,7 +32,6 @@ test('waits for a deputy that is not listening yet or has a broken link, as long
   const tree = new RemoteTree(
     record,
     { open } as unknown as NativeSockets,
-    { has: () => false },
     {} as Peers,
     { remote_timeout_s: 60 },
     pino({ level: 'silent' }),
@@ -78,7 +77,6 @@ test.each([
   const tree = new RemoteTree(
     record,
     {} as NativeSockets,
-    { has: () => false },
     { relay: () => relay, name: () => 'n2' } as unknown as Peers,
     { remote_timeout_s: 60, partition_timeout_s: 3600 },
     pino({ level: 'silent' }),

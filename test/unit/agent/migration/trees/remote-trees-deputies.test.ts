@@ -75,14 +75,7 @@ function createTree(record: object, sockets: object, relay?: object): RemoteTree
   const fullRecord = { channels: [], generation: 1, ...record };
   const [peers, log] = [{ relay: () => relay }, { warn: jest.fn() }];
   const limits = { remote_timeout_s: 60 };
-  return new RemoteTree(
-    fullRecord as never,
-    sockets as never,
-    new Set(),
-    peers as never,
-    limits,
-    log as never,
-  );
+  return new RemoteTree(fullRecord as never, sockets as never, peers as never, limits, log as never);
 }
 
 test('does not connect again before a stream holder has read its dismissal after PID reuse', async () => {

@@ -103,7 +103,7 @@ test("accepts only frames about a deputy's own process and channels, because the
     ].map((payloadBytes) => isAccepted(FRAME.hello, ...payloadBytes)),
   ).toEqual([true, true, false, false, false]);
   // Only the home node's agent (for a stopped deputy) or a shim may send these frames.
-  for (const type of [FRAME.stop, FRAME.deputies, FRAME.exit, FRAME.stopped, FRAME.offset, FRAME.demand])
+  for (const type of [FRAME.stop, FRAME.deputies, FRAME.exit, FRAME.stopped, FRAME.demand])
     expect(isAccepted(type, ...signal(0x10042))).toBe(false);
 });
 
