@@ -185,6 +185,7 @@ const onRootsOwnFiles = [
   'checkpoint/root-owned-directory',
   'checkpoint/restart-images',
   'checkpoint/store',
+  'checkpoint/tainted-checkpoints',
   'checkpoint/incremental',
   'checkpoint/sent-checkpoints',
   'checkpoint/read-write-files',

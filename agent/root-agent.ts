@@ -124,7 +124,7 @@ import { Sampler } from './scheduling/balancing/sampler';
 import { AutoMigration } from './scheduling/balancing/auto-migration';
 import { SchedulerRequests } from './scheduling/balancing/scheduler-requests';
 import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
-import { retireOtherHelpers } from './upgrade/helpers';
+import { retireOtherHelpers } from './upgrade/running-helpers';
 import { upgradeNode } from './upgrade/upgrade';
 import { acquireInstanceLock } from './platform/daemon/instance-lock';
 import { homeUidOf } from './platform/linux/mapped-users';

@@ -131,9 +131,10 @@ export async function fetchRemoteCheckpoint(
       const remoteRequest = { ...request, token, previousToken: baseCheckpoint.transferToken };
       const reply = await agent.peers.call(node, 'WriteCheckpoint', remoteRequest, CHECKPOINT_TIMEOUT_MS);
       const refusal = refusalOfResult(reply);
-      isRemoteReachable = refusal?.kind !== 'unreachable';
-      if (refusal !== undefined)
+      if (refusal !== undefined) {
+        isRemoteReachable = refusal.kind !== 'unreachable';
         return { ok: false, error: explainCheckpointFailure(refusal, pages.failure, capacity) };
+      }
       const timeoutMessage = `timed out waiting for the checkpoint from ${agent.peers.name(node)}`;
       await pages.until(() => pages.hasReceivedImages, ARRIVAL_TIMEOUT_MS, timeoutMessage);
       await agent.failpoints.trigger('checkpoint-arrived');

@@ -90,9 +90,7 @@ export async function listenForPeers(
       roster?.reportRejected(certificate.toString(), socket.remoteAddress ?? '');
       return false;
     }
-    // Only a full node can be the home node of a migrated process, and only a home node dials a relay.
-    const mayUseProtocol = socket.alpnProtocol !== RELAY_PROTOCOL || isFullNode(member);
-    if (!(member.id === self ? hasOwnKey(certificate) : mayUseProtocol)) return false;
+    if (!(member.id === self ? hasOwnKey(certificate) : mayUseProtocol(socket, member))) return false;
     nodeBySocket.set(socket, member);
     socket.once('close', () => nodeBySocket.delete(socket));
     return true;
@@ -128,4 +126,9 @@ export async function listenForPeers(
       for (const socket of openSockets) socket.destroy();
     },
   };
+}
+
+// Only a full node can be the home node of a migrated process, and only a home node dials a relay.
+function mayUseProtocol(socket: TLSSocket, member: NamedMember): boolean {
+  return socket.alpnProtocol !== RELAY_PROTOCOL || isFullNode(member);
 }

@@ -67,8 +67,9 @@ export class Journal {
    */
   add(kind: JournalEntry['kind'], fullText: string, subject?: LogSubject, migration?: LoggedMigration): void {
     const text = detachedPrefix(fullText, MAX_TEXT_LENGTH);
+    const migrationId = subject?.migrationId ?? 0;
     const subjectFields =
-      subject === undefined ? {} : { pid: subject.pid, id: formatMigrationId(subject.migrationId ?? 0) };
+      subject === undefined ? {} : { pid: subject.pid, id: formatMigrationId(migrationId) };
     // By convention, a text about one process starts with the PID.
     const uid = this.ownerOf(subject?.pid ?? (Number.parseInt(text) || 0));
     this.entries.push({
@@ -87,9 +88,7 @@ export class Journal {
       {
         kind,
         ...(subject === undefined ? {} : { pid: subject.pid }),
-        ...((subject?.migrationId ?? 0) > 0
-          ? { migration: formatMigrationId(subject?.migrationId ?? 0) }
-          : {}),
+        ...(migrationId > 0 ? { migration: formatMigrationId(migrationId) } : {}),
       },
       text,
     );

@@ -319,7 +319,7 @@ export interface GuestRecord {
   readonly sandbox?: SandboxRecord;
   /** The shim has given every process a seccomp filter (native/lib/notify-filter.h). */
   readonly hasShimFilter?: boolean;
-  /** The shim's filter reports kill(2). Older records have only this field. */
+  /** The shim's filter reports kill(2). */
   readonly hasKillFilter?: boolean;
   /** The node that serves the guest's files. Undefined for the home node. */
   readonly filesNode?: number;
