@@ -56,7 +56,7 @@ comma := ,
 ISOLATED := malloc calloc realloc free exit _exit protobuf_c_message_unpack protobuf_c_message_free_unpacked
 $(BUILD)/objects/program-%.a:
 	rm -f $@ && ar rcs $@ $^
-$(foreach p,$(PROGRAMS),$(eval $(BUILD)/objects/program-$(p).a: $(patsubst %.c,$(BUILD)/objects/%.o,$(filter-out $(p)/main.c $(p)/addon.c,$(wildcard $(p)/*.c $(p)/*/*.c)))))
+$(foreach p,$(PROGRAMS),$(eval $(BUILD)/objects/program-$(p).a: $(patsubst %.c,$(BUILD)/objects/%.o,$(filter-out %/$(p)/main.c,$(call sources,$(p))))))
 
 define FUZZ_TARGET
 fuzz-targets: $(BUILD)/fuzz-$(1)

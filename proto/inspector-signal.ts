@@ -5,7 +5,7 @@
  * The Node.js flag for every program that may run as root. The signal can arrive before a program's first
  * statement, so the flag gives the debugger a multicast address, which no TCP socket can bind. The flag
  * `--disable-sigusr1` would leave the signal blocked. The scripts in bin/ and scripts/ and
- * native/lib/exec-command.h repeat the flag.
+ * native/base/process/exec-command.h repeat the flag.
  */
 export const NO_INSPECTOR_FLAG = '--inspect-port=[ff00::]:0';
 

@@ -22,6 +22,6 @@ export function userRunDirectory(environment: UserEnvironment): string {
 
 /**
  * The places of a root agent's krg.toml: the file that `krgadm init` and `join` write, and the file of a lab
- * node. A machine with neither is not in a cluster. native/lib/agent-absence.c has the same list.
+ * node. A machine with neither is not in a cluster. native/commands/common/agent-absence.c has the same list.
  */
 export const SYSTEM_CONFIG_FILES = ['/etc/krg/krg.toml', '/run/krg/krg.toml'] as const;

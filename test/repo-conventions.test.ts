@@ -156,9 +156,14 @@ const configuredHosts = (): string[] => {
   return [...new Set(hosts)].filter((host) => host.includes('.') && !/^(127\.|github\.com$)/.test(host));
 };
 
-// fgets(3) returns the rest of a long line as another line; see native/lib/read-line.h. These files reject such
+// fgets(3) returns the rest of a long line as another line; see native/base/files/read-line.h. These files reject such
 // a line, or read text that only becomes an error message.
-const FGETS_USERS = ['notify/main.c', 'proc-view/usage.c', 'restart/criu-reader.c', 'shim/restore.c'];
+const FGETS_USERS = [
+  'services/notify/main.c',
+  'commands/proc-view/usage.c',
+  'migration/restart/criu-reader.c',
+  'guests/shim/restore.c',
+];
 
 const splitsLongLines: Rule = (files) =>
   pathsWhere(
@@ -231,8 +236,8 @@ const ruleCases: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
   [
     'withoutOpeningComment',
     withoutOpeningComment,
-    file('native/init/main.c', 'int x;'),
-    file('native/init/main.c', '/* Init. */'),
+    file('native/guests/init/main.c', 'int x;'),
+    file('native/guests/init/main.c', '/* Init. */'),
   ],
   [
     'withoutOpeningComment',

@@ -33,7 +33,7 @@ import {
   type CheckpointPaths,
 } from './store';
 
-const MAX_FILES = 64; // the same limit as in native/user-files/file-backups.c
+const MAX_FILES = 64; // the same limit as in native/migration/user-files/file-backups.c
 const MAX_TOTAL_BYTES = 64 << 20; // for all files; the job is frozen during the copy
 const MAX_PATH_BYTES = 1 << 20; // for all written paths in the index, which the main thread builds and parses
 const INDEX_FILE = 'files.json';

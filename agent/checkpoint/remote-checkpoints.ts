@@ -76,7 +76,7 @@ const SAVEPOINT_TIMEOUT_MS = 5000; // short, because the tree is frozen meanwhil
 const FILE_COPY_TIMEOUT_MS = 15_000;
 const SEND_TIMEOUT_MS = 500_000;
 const QUOTA_ERROR_CODE = 'EDQUOT';
-const DENIED_FILE_PATTERN = /^cannot write ([ -~]+): Operation not permitted$/; // native/pages/fetch-broker.c
+const DENIED_FILE_PATTERN = /^cannot write ([ -~]+): Operation not permitted$/; // native/migration/pages/fetch-broker.c
 
 /**
  * Runs on the home node: has `node` checkpoint the tree and send the images, and resolves when the checkpoint

@@ -100,7 +100,7 @@ export function krgpsCommand(name: string, terminal: Terminal): Command {
 
 // Separates krgps's own options from options for the real ps. A command line with ps options reaches this
 // code only if a krg-specific column is requested; otherwise the real ps handles the whole command (see
-// native/proc-view/needs.c).
+// native/commands/proc-view/needs.c).
 function splitArguments(argv: readonly string[]): { krgpsArgs: string[]; psArgs: string[] } {
   const krgpsArgs: string[] = [];
   const psArgs: string[] = [];

@@ -1,4 +1,4 @@
-// Runs a command in its own Node.js process. The launcher krg-command (native/command) executes this script
+// Runs a command in its own Node.js process. The launcher krg-command (native/commands/command) executes this script
 // when the agent does not run the command for the user, and the other C commands do so for --help, --version
 // and --json. The first argument is the name of the command, and the command's own arguments follow.
 import type { Tool } from '../in-agent/command';

@@ -1,5 +1,5 @@
 // Draws the status line, on which a command that runs in its own process shows its progress. The line is on
-// stderr and is overwritten in place. native/lib/status-line.c is the counterpart for C programs.
+// stderr and is overwritten in place. native/base/io/status-line.c is the counterpart for C programs.
 import { readFileSync } from 'node:fs';
 import { truncate } from '../format/printable';
 

@@ -28,7 +28,7 @@ const COST_DECAY = 1 / 64;
 const REFUSAL_BACKOFF_MS = 10_000;
 /** Programs with at most this mean CPU time count as short-lived, and are not worth migrating back home. */
 const SHORT_LIVED_MS = 60_000;
-const MAX_NAMES = 2_000; // well within the name table of native/exec-watch/agent-pipe.c
+const MAX_NAMES = 2_000; // well within the name table of native/commands/exec-watch/agent-pipe.c
 
 /** A program that is runnable for less than this fraction of its life gains little from a free CPU. */
 const MIN_BUSY_SHARE = 0.25;

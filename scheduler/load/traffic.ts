@@ -9,7 +9,7 @@ export interface Traffic {
 }
 
 /**
- * At this rate, relaying the traffic costs the home node a tenth of a CPU (native/netproxy, including TLS).
+ * At this rate, relaying the traffic costs the home node a tenth of a CPU (native/sandbox/netproxy, including TLS).
  */
 const MAX_BYTES_PER_S = 20_000_000;
 

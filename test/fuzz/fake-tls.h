@@ -1,11 +1,11 @@
 /*
  * Stands in for TLS sessions, so that an input chooses the plaintext and the outcome of each handshake.
- * Drives the real acceptor (transport/acceptor.c). A target that includes this file must replace the
- * functions that are wrapped here.
+ * Drives the real acceptor (transport/connections/acceptor.c). A target that includes this file must replace
+ * the functions that are wrapped here.
  */
 #pragma once
 #include "isolation.h"
-#include "transport/acceptor.h"
+#include "transport/connections/acceptor.h"
 
 #include <stdlib.h>
 #include <sys/eventfd.h>

@@ -1,8 +1,8 @@
 /* Confines an input and undoes its effects; see isolation.h. instrumented.mk lists the wrapped functions. */
 #include "isolation.h"
 
-#include "lib/errors.h"
-#include "lib/privileges.h"
+#include "base/privileges/privileges.h"
+#include "base/system/errors.h"
 
 #include <fcntl.h>
 #include <ftw.h>

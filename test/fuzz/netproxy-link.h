@@ -1,9 +1,10 @@
 /*
- * Feeds a fuzz input to one endpoint of krg-netproxy, through the real framing code in netproxy/link.c. A
- * target that includes this file must replace the functions that are wrapped here.
+ * Feeds a fuzz input to one endpoint of krg-netproxy, through the real framing code in
+ * sandbox/netproxy/common/link.c. A target that includes this file must replace the functions that are
+ * wrapped here.
  */
 #pragma once
-#include "netproxy/flows.h"
+#include "sandbox/netproxy/common/flows.h"
 #include "support.h"
 
 #include <sys/epoll.h>

@@ -1,10 +1,10 @@
 /*
- * Feeds a fuzz input to one end of krg-pages, through the real framing code in pages/link.c. A target that
- * includes this file must replace the functions that are wrapped here.
+ * Feeds a fuzz input to one end of krg-pages, through the real framing code in migration/pages/link.c. A
+ * target that includes this file must replace the functions that are wrapped here.
  */
 #pragma once
 #include "isolation.h"
-#include "pages/link.h"
+#include "migration/pages/link.h"
 
 #include <sys/eventfd.h>
 

@@ -4,7 +4,7 @@
  */
 #pragma once
 #include "isolation.h"
-#include "streams/relay-loop.h"
+#include "transport/streams/relay-loop.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

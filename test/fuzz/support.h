@@ -3,7 +3,7 @@
  * target.
  */
 #pragma once
-#include "lib/frames.h"
+#include "base/agent/frames.h"
 
 #include <stddef.h>
 #include <stdint.h>

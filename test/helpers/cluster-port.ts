@@ -1,5 +1,5 @@
 // The node's one TCP port, for tests that run krg-homefs or krg-netproxy without an agent: a real
-// krg-dispatch on 127.0.0.1, and the client side of its preamble (native/transport/preamble.h).
+// krg-dispatch on 127.0.0.1, and the client side of its preamble (native/transport/connections/preamble.h).
 import { spawn } from 'node:child_process';
 import { createHmac } from 'node:crypto';
 import { once } from 'node:events';

@@ -7,7 +7,7 @@
 const { connect } = require('node:net');
 const { createInterface } = require('node:readline');
 
-process.setegid(65_528); // CONTROL_GID of native/lib/root-socket.h
+process.setegid(65_528); // CONTROL_GID of native/base/io/root-socket.h
 const socket = connect(`\0${process.argv[2]}`, () => console.log('connected'));
 let received = Buffer.alloc(0);
 

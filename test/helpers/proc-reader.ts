@@ -1,4 +1,4 @@
-// Gives tests direct access to the addon in native/proc-reader/addon.c.
+// Gives tests direct access to the addon in native/services/proc-reader/addon.c.
 import { join } from 'node:path';
 import type { AddonRead } from '../../agent/platform/linux/proc/exec-locked-entries';
 import { NATIVE_DIRECTORY } from './cluster-port';

@@ -39,7 +39,7 @@ export const FUSE = {
   setlk: 32,
   create: 35,
   readdirplus: 44,
-  applied: 240, // OPCODE_APPLIED in native/homefs/protocol.h
+  applied: 240, // OPCODE_APPLIED in native/sandbox/homefs/common/protocol.h
 } as const;
 
 /**

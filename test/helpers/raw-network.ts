@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { TLSSocket } from 'node:tls';
 import { dialEndpoint } from './cluster-port';
 
-/** Message types, as defined in native/netproxy/protocol.h. */
+/** Message types, as defined in native/sandbox/netproxy/common/protocol.h. */
 export const MESSAGE = {
   hello: 1,
   connect: 2,

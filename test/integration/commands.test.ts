@@ -185,7 +185,7 @@ test('only status is a subcommand of both krgadm node and krgadm nodes', () => {
 });
 
 test("krgrun's help and its C parser know the same options", () => {
-  const source = readFileSync(join(ROOT, 'native/krgrun/main.c'), 'utf8');
+  const source = readFileSync(join(ROOT, 'native/commands/krgrun/main.c'), 'utf8');
   const parsed = (source.match(/(?<=")(--[a-z][a-z=-]*[a-z]|-h)(?=")/g) ?? []).filter(
     (name) => name !== '--distant',
   );

@@ -1,5 +1,5 @@
 // Tests that krg-exec-watch redirects programs to krgrun, with both orders of attach and execve (see
-// native/exec-watch/tracer.c). Use scripts/vm to run this file on a real Linux 6.1.
+// native/commands/exec-watch/tracer.c). Use scripts/vm to run this file on a real Linux 6.1.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';

@@ -14,10 +14,10 @@ const program = join(scratch.path, 'file-rollback');
 beforeAll(() => {
   const sources = [
     'test/fixtures/file-rollback.c',
-    'native/restart/roll-back-files.c',
-    'native/lib/truncate-file.c',
-    'native/lib/errors.c',
-    'native/lib/file-btime.c',
+    'native/migration/restart/roll-back-files.c',
+    'native/migration/common/truncate-file.c',
+    'native/base/system/errors.c',
+    'native/base/files/file-btime.c',
   ];
   execFileSync('gcc', ['-D_GNU_SOURCE', '-Inative', '-Inative/build', '-o', program, ...sources], {
     cwd: REPO_ROOT,

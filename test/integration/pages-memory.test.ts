@@ -11,7 +11,10 @@ afterAll(() => scratch.remove());
 describe('follows a mapping that mremap moves', () => {
   let program: string;
   beforeAll(() => {
-    program = compileWithNative(scratch.path, 'mapping-events', ['pages/address-space.o', 'shared.a']);
+    program = compileWithNative(scratch.path, 'mapping-events', [
+      'migration/pages/address-space.o',
+      'shared.a',
+    ]);
   });
 
   test.each([
@@ -70,7 +73,7 @@ test('does not report the pages of a killed memory holder as absent', () => {
   const program = compileWithNative(
     scratch.path,
     'killed-holder',
-    [...objects.map((name) => `pages/${name}.o`), 'shared.a'],
+    [...objects.map((name) => `migration/pages/${name}.o`), 'shared.a'],
     ['-lssl', '-lcrypto', '-lprotobuf-c'],
   );
   expect(execFileSync(program, { encoding: 'utf8' })).toBe('present present\nerror error\n');

@@ -31,7 +31,7 @@ import { startHome, type SandboxEndpoint } from '../helpers/sandbox';
 
 const UID = 1234;
 const [READ, READ_WRITE, APPEND] = [0, 2, 0o2000];
-// The root PIDs of two process trees, and UNKNOWN_TREE from native/homefs/protocol.h, which marks a request
+// The root PIDs of two process trees, and UNKNOWN_TREE from native/sandbox/homefs/common/protocol.h, which marks a request
 // that cannot be attributed to a tree.
 const [JOB, OTHER, UNKNOWN] = [11, 22, 2 ** 31 - 1];
 const ORPHAN_BIT = 2 ** 31;

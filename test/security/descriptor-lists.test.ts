@@ -12,7 +12,7 @@ let program: string;
 
 beforeAll(() => {
   const objects = [
-    ...['descriptors', 'entries', 'live-view', 'paths'].map((name) => `procfs/${name}.o`),
+    ...['descriptors', 'entries', 'live-view', 'paths'].map((name) => `commands/procfs/${name}.o`),
     'shared.a',
   ];
   const flags = ['-lprotobuf-c', '-Wl,--wrap=live_view'];

@@ -15,7 +15,7 @@ const run = (program: string, ...args: number[]): string[] =>
 describe('krg-netproxy', () => {
   let program: string;
   beforeAll(() => {
-    program = compile('flooded-netproxy', 'netproxy/link.o');
+    program = compile('flooded-netproxy', 'sandbox/netproxy/common/link.o');
   });
 
   test('handles a flood of messages in several turns, and loses none', () => {
@@ -31,6 +31,6 @@ describe('krg-netproxy', () => {
 });
 
 test('krg-pages receives a message of very many TLS records in several turns', () => {
-  const handled = run(compile('flooded-pages', 'pages/link.o'));
+  const handled = run(compile('flooded-pages', 'migration/pages/link.o'));
   expect([handled[0], handled.at(-1)]).toEqual(['0', '1']);
 });

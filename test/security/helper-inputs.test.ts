@@ -120,7 +120,7 @@ describe('surplus descriptors', () => {
 
   test('receives only the first of two descriptors in a message', () => {
     const program = join(scratch.path, 'surplus-descriptor');
-    const sources = ['test/fixtures/surplus-descriptor.c', 'native/lib/passed-descriptor.c'];
+    const sources = ['test/fixtures/surplus-descriptor.c', 'native/base/io/passed-descriptor.c'];
     execFileSync('gcc', ['-D_GNU_SOURCE', '-Inative', '-o', program, ...sources], {
       cwd: join(__dirname, '../..'),
     });

@@ -45,7 +45,7 @@ async function startPages(role: PagesRole): Promise<void> {
   pages.link.on('frame', () => frameCount++);
 }
 
-/** Encodes a message of native/pages/messages.h. */
+/** Encodes a message of native/migration/pages/messages.h. */
 function message(type: number, pid = 0, payload: Buffer = Buffer.alloc(0), address = 0n): Buffer {
   const header = Buffer.alloc(32);
   header.set([type, 1]);

@@ -93,7 +93,10 @@ function encodeSignal(
 test('a compromised deputy cannot reach files, sockets, programs or the memory of other processes', () => {
   const file = join(scratch.path, 'canary');
   writeFileSync(file, 'intact');
-  const deputy = compileWithNative(scratch.path, 'confined-deputy', ['deputy/confinement.o', 'shared.a']);
+  const deputy = compileWithNative(scratch.path, 'confined-deputy', [
+    'guests/deputy/confinement.o',
+    'shared.a',
+  ]);
   const denied = ['read', 'write', 'truncate', 'unlink', 'memory', 'ptrace', 'socket', 'type', 'exec'];
   expect(execFileSync(deputy, [file], { encoding: 'utf8' }).trimEnd().split('\n')).toEqual([
     'comm allowed',

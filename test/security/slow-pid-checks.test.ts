@@ -16,9 +16,9 @@ const program = join(scratch.path, 'reused-pid');
 beforeAll(() => {
   const sources = [
     'test/fixtures/reused-pid.c',
-    'native/shim/guest.c',
-    'native/lib/user-credentials.c',
-    'native/lib/text-files.c',
+    'native/guests/shim/guest.c',
+    'native/migration/criu/user-credentials.c',
+    'native/base/files/text-files.c',
   ];
   // The linker drops the other functions of these files, together with their dependencies.
   const options = [

@@ -1,4 +1,4 @@
-// Tests the confinement that krg's C programs share (native/lib/syscall-filter.c), with a fixture that confines
+// Tests the confinement that krg's C programs share (native/base/privileges/syscall-filter.c), with a fixture that confines
 // itself and then attempts what an attacker in control of the process would attempt.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -7,7 +7,7 @@ import { rangesIn, SUBGID, SUBUID, type SubordinateRange } from '../../platform/
 import { groupNames, userNames } from '../../platform/linux/user-names';
 import type { IdConflict } from './facts';
 
-/** The IDs of the unprivileged helpers. The C headers in native/lib define each of them. */
+/** The IDs of the unprivileged helpers. The C headers in native/base define each of them. */
 const HELPER_IDS = { first: 65_526, count: 8 };
 /** The owner of the user namespaces that root creates. See `become_namespace_owner` in privileges.c. */
 const NAMESPACE_OWNER_ID = FIRST_MAPPED_ID + MAPPED_ID_COUNT;

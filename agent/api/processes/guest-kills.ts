@@ -1,5 +1,5 @@
 // Performs a guest's kill(2) for a process on another node, usually the guest's home node. krg-init reports the
-// call (native/init/kill-relay.h), and the calling thread waits for the result. The signal takes the path of
+// call (native/guests/init/kill-relay.h), and the calling thread waits for the result. The signal takes the path of
 // krgkill, so the target's kernel checks the permission with the caller's credentials.
 import { constants } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';

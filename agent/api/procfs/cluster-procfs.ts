@@ -57,7 +57,7 @@ export class ClusterProcfs {
 }
 
 /**
- * Starts krg-procfs (native/procfs/main.c), the FUSE server that shows the cluster-wide /proc at
+ * Starts krg-procfs (native/commands/procfs/main.c), the FUSE server that shows the cluster-wide /proc at
  * /run/krg/proc. The server queries this agent only when somebody reads a file.
  *
  * A mount left by an earlier agent is replaced, but processes that have the old mount open keep using that

@@ -1,5 +1,5 @@
 // The binary format of a row: the /proc data of one process, as sent from its node to the programs that show
-// the cluster-wide /proc (native/cluster-proc/rows.h). A thousand rows travel in one message, and the agents
+// the cluster-wide /proc (native/commands/cluster-proc/rows.h). A thousand rows travel in one message, and the agents
 // in between do not decode the texts. Pure functions.
 import { VIEW_FILES, VIEW_LINKS } from '../../platform/linux/proc/view-files';
 

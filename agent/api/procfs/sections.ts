@@ -1,5 +1,5 @@
 // Encodes the merged cluster-wide /proc (the "view") for the C programs that show the view (decoded in
-// native/cluster-proc/rows.c). The view contains each node's process rows, clock offset and first CPU number,
+// native/commands/cluster-proc/rows.c). The view contains each node's process rows, clock offset and first CPU number,
 // followed by machine-wide files such as meminfo. Pure functions.
 import { encodeControl } from '../../platform/wire/control';
 import {

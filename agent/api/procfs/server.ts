@@ -1,5 +1,5 @@
-// Serves the cluster-wide /proc over a Unix socket to the local programs that show it (native/proc-view and
-// native/procfs), filtered by the caller's permissions. Requests and replies are frames
+// Serves the cluster-wide /proc over a Unix socket to the local programs that show it (native/commands/proc-view and
+// native/commands/procfs), filtered by the caller's permissions. Requests and replies are frames
 // (proto/native/control.proto), because starting gRPC would take longer than a whole run of ps.
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
@@ -19,7 +19,7 @@ import { isPrivateKind } from './access';
 import type { ClusterView } from './cluster-view';
 
 const MAX_REQUEST_BYTES = 1024;
-// The `node` of a ViewReader that asks about another user's public data. Must match native/procfs/procfs.h.
+// The `node` of a ViewReader that asks about another user's public data. Must match native/commands/procfs/procfs.h.
 const OTHER_USERS_DATA = 0xffff_ffff;
 const { EACCES } = constants.errno;
 

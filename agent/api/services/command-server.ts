@@ -1,5 +1,5 @@
 // Runs simple commands, which only query the agent and print, inside the agent on behalf of the small C
-// client krg-command (native/command). Starting Node.js for such a command would take thirty times as long.
+// client krg-command (native/commands/command). Starting Node.js for such a command would take thirty times as long.
 // The wire protocol is defined in proto/native/control.proto.
 import type { Socket } from 'node:net';
 import { formatError, NeedsStandaloneProcess, type Terminal, type Tool } from '../../../cli/in-agent/command';

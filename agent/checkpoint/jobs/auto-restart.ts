@@ -34,7 +34,7 @@ import {
 import { findLostOutput, prepareFileRollback } from './file-rollback';
 import type { JobRecord } from './job-store';
 
-const REPORT_FD = 3; // the descriptor of the report (native/lib/restart-report.h)
+const REPORT_FD = 3; // the descriptor of the report (native/migration/common/restart-report.h)
 const STREAM_HOLDER_PROGRAM = 'krg-job-streams';
 const RESTART_PROGRAM = 'krg-restart';
 const RESTART_TIMEOUT_MS = 600_000; // a file system may be mounted late during boot

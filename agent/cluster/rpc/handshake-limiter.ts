@@ -65,7 +65,7 @@ export class HandshakeLimiter {
   }
 }
 
-// As in native/dispatch/router.c, all loopback addresses count as one, because any local user can use them.
+// As in native/transport/dispatch/router.c, all loopback addresses count as one, because any local user can use them.
 function sourceOf({ remoteAddress }: Socket): string | undefined {
   return remoteAddress?.replace(/^(::ffff:)?127\..*/, '::1');
 }

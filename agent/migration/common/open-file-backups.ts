@@ -12,7 +12,7 @@ import { followHeldFiles } from '../preflight/replaced-files';
 import type { TreeFacts } from '../preflight/tree-facts';
 import { escapeNewlines } from '../preflight/tree-files';
 
-const BATCH_SIZE = 64; // must match native/user-files/file-backups.c
+const BATCH_SIZE = 64; // must match native/migration/user-files/file-backups.c
 const BACKUP_NAME = /^open-\d+(\.access)?$/; // likewise
 // No further batch starts at this total. The limit bounds the disk usage, and the time for which a job is frozen.
 const MAX_TOTAL_BYTES = 256 << 20;

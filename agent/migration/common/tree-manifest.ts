@@ -24,7 +24,7 @@ const DESCRIPTION_FILE = 'description.json';
 const STREAMS_FILE = 'streams';
 // Enough for the maximum number of streams, each with a full window in one direction.
 const MAX_STREAMS_BYTES = 96 << 20;
-// A shim sends at most one frame per 400 kB, plus a few for each of its 64 channels (native/shim/channel-ends.c).
+// A shim sends at most one frame per 400 kB, plus a few for each of its 64 channels (native/guests/shim/channel-ends.c).
 const MAX_STREAMS_FRAMES = 1024;
 const CHUNK_BYTES = 1 << 20; // half the size limit of the request
 const MODES: readonly MigrationMode[] = ['copy', 'postcopy', 'precopy'];

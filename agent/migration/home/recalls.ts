@@ -1,6 +1,6 @@
 // Brings a process tree back to its home node at the request of the tree's file server. The server asks when a
-// local process opens a file that the tree has mapped writable (native/homefs/home/recalls.h), and when the
-// tree is about to use a named pipe, a Unix socket or a directory lock (native/homefs/home/special-files.h).
+// local process opens a file that the tree has mapped writable (native/sandbox/homefs/home/recalls.h), and when the
+// tree is about to use a named pipe, a Unix socket or a directory lock (native/sandbox/homefs/home/special-files.h).
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Refusal } from '../../../proto';
 import type { AgentContext } from '../../context';
@@ -28,7 +28,7 @@ const TEMPORARY_CODES: ReadonlySet<string | undefined> = new Set([
 ]);
 // Each attempt can freeze the tree, so repeated opens must not cause back-to-back attempts.
 const REFUSAL_COOLDOWN_MS = 1000;
-const MAX_TREES = 16; // per request, as in native/homefs/home/recalls.c
+const MAX_TREES = 16; // per request, as in native/sandbox/homefs/home/recalls.c
 
 type Migrate = (pid: number, target: string, reason: string) => Promise<Refusal | undefined>;
 

@@ -5,7 +5,7 @@ import type { Rollback, RollbackResult } from '../../platform/wire/control';
 
 /**
  * Rolls back the part of each server, most recent server first. No file changes unless all servers have
- * passed a dry run (native/homefs/home/dry-run.h).
+ * passed a dry run (native/sandbox/homefs/home/dry-run.h).
  *
  * @param savepoints the savepoints since the checkpoint, in order of use
  * @returns undefined on success, or else a description of the obstacle

@@ -30,7 +30,7 @@ export async function memoryPolicyReason(
   return undefined;
 }
 
-// `setting` comes from native/user-files/proc-files.c, and is undefined if the read has timed out.
+// `setting` comes from native/migration/user-files/proc-files.c, and is undefined if the read has timed out.
 function settingReason({ pid, kind }: NodeProcess, setting: string | undefined): Refusal | undefined {
   switch (setting) {
     case undefined:

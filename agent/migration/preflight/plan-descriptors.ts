@@ -384,7 +384,7 @@ function classifyRelayedSocket(
   if (packets !== undefined)
     return { reason: refusal('external-packet-socket', { pid, fd: fd.fd, socket: packets }) };
   // This end is probably an unused copy. The shim takes a busy guest with a non-blocking descriptor for a reader
-  // (native/shim/demand.c), so the deputy would steal the guest's own messages from the outside process.
+  // (native/guests/shim/demand.c), so the deputy would steal the guest's own messages from the outside process.
   if (hasInternalPeer && !outside.isComplete && (fd.flags & O_NONBLOCK) !== 0)
     return { reason: refusal('shared-socket', { pid, fd: fd.fd, socket: 'a non-blocking socket pair' }) };
   const path = fd.foreignPeerUid === undefined ? '' : FOREIGN_PEER;

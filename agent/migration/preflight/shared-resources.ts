@@ -268,7 +268,7 @@ async function sharedMemoryReason(
   return undefined;
 }
 
-// A file server maps the files that its sandbox owns (native/homefs/home/mapped-files.h), and still does so
+// A file server maps the files that its sandbox owns (native/sandbox/homefs/home/mapped-files.h), and still does so
 // for a moment after the tree that used the file has returned home.
 function isOwnershipMarker({ stat }: NodeProcess, { perms }: ProcMap): boolean {
   return perms === '-w-s' && stat.comm === 'krg-homefs';

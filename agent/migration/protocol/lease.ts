@@ -4,7 +4,7 @@
 // docs/design/fault-tolerance.md.
 
 /**
- * The lease durations, in ms. The home node sends the first two to the remote node. There, native/shim/lease.c
+ * The lease durations, in ms. The home node sends the first two to the remote node. There, native/guests/shim/lease.c
  * requests a renewal every `renewIntervalMs`, and freezes the job `remoteExpiryMs` after sending the last request
  * that was granted. The home node restarts the job no earlier than `homeExpiryMs` after its last grant.
  *

@@ -1,6 +1,6 @@
 // Relays deadlock probes among the file servers of one user, on the home node. Each server knows only the lock
 // requests of its own sandbox, and sends a probe when a chain of waiting processes leaves that sandbox; see
-// native/homefs/home/deadlock-probes.h.
+// native/sandbox/homefs/home/deadlock-probes.h.
 import { FRAME } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 

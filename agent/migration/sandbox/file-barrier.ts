@@ -1,4 +1,4 @@
-// The client of a file server's barrier socket (native/lib/file-barrier.h). A barrier passes when the sandbox's
+// The client of a file server's barrier socket (native/sandbox/common/file-barrier.h). A barrier passes when the sandbox's
 // cache reflects every file change that preceded the barrier. See docs/design/homefs.md.
 import { FRAME } from '../../platform/wire/frames';
 import type { NativeLink } from '../../platform/native/native-link';

@@ -1,6 +1,6 @@
 // Identifies the holder of a sandbox: the process of root's that keeps the sandbox's namespaces alive. A user can
 // end their sandbox and give the holder's PID to a process in namespaces of their own choice, so root never uses
-// the bare PID. native/lib/sandbox.h is the counterpart for the helpers.
+// the bare PID. native/sandbox/common/sandbox.h is the counterpart for the helpers.
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { readGuestStatText } from '../../platform/linux/proc/exec-locked-entries';
 import { parseStat, PF_EXITING, readStatus, type ProcStat } from '../../platform/linux/proc/proc';

@@ -1,5 +1,5 @@
 // Names the parts of the home node's /run that a sandbox gets. The rest of /run is local to each node.
-// native/homefs/run-paths.h decides the same for krg-homefs.
+// native/sandbox/homefs/common/run-paths.h decides the same for krg-homefs.
 import { existsSync, readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { attempt } from '../../platform/linux/proc/proc';

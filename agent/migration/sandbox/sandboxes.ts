@@ -1,6 +1,6 @@
 // Manages the sandboxes on a remote node. A sandbox is a set of namespaces in which the guests (migrated
 // processes) of one user and one home node see the home node's files and network. krg-homefs provides the
-// files (native/homefs), and krg-netproxy provides the network (native/netproxy).
+// files (native/sandbox/homefs), and krg-netproxy provides the network (native/sandbox/netproxy).
 import { setTimeout as pause } from 'node:timers/promises';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 // Manages the directories in which the file servers of jobs keep their undo logs, on the home node
-// (native/homefs/home/undo-store.h). A directory is named after the server's number and belongs to the job's
+// (native/sandbox/homefs/home/undo-store.h). A directory is named after the server's number and belongs to the job's
 // user. The agent never opens a file in such a directory, and only removes the files.
 import { mkdir, readdir, rmdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';

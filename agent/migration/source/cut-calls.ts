@@ -1,10 +1,10 @@
 // Repairs the system calls that a freeze has cut short, on the source node, before the program can see their
 // results. The calls then continue wherever the tree resumes. There are three kinds:
 //
-// - A blocked transfer returns a short count; see native/lib/short-transfers.h.
-// - A wait whose timeout is in memory fails with EINTR; see native/lib/timed-waits.h.
+// - A blocked transfer returns a short count; see native/migration/tracing/short-transfers.h.
+// - A wait whose timeout is in memory fails with EINTR; see native/migration/tracing/timed-waits.h.
 // - A guest's call that would use a named pipe, a Unix socket, a directory lock or a new mount namespace waits
-//   until the tree is frozen for the recall, and then fails with EREMOTE; see native/homefs/remote/held-calls.h.
+//   until the tree is frozen for the recall, and then fails with EREMOTE; see native/sandbox/homefs/remote/held-calls.h.
 import { join } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
@@ -49,7 +49,7 @@ const PIPE_BUF = 4096n; // A write to a pipe is atomic up to this size.
 const ENDLESS_DEVICE = /^\/dev\/(zero|u?random)$/;
 const SOCKET_OR_TERMINAL = /^(socket:|\/dev\/(pts\/|ptmx|tty))/;
 const TIMEOUT_MS = 10_000; // for all processes together
-const EXIT_TIMED_OUT = 124; // native/resume-wait/main.c
+const EXIT_TIMED_OUT = 124; // native/migration/resume-wait/main.c
 const THREADS_PER_STEP = 128; // read without yielding to the event loop
 const MAX_TIMED_WAITS = 256; // per process; further waits continue with their whole timeout
 

@@ -54,7 +54,7 @@ const DUMP_TIMEOUT_MS = 120_000; // A dump that takes longer is considered stuck
 // Per process. The numbers of the pending signals are passed to the deputy (the relay that replaces the
 // original process) through the original's memory, where space is limited.
 const MAX_PENDING_SIGNALS = 1000;
-// As in native/preload/posix-locks.c. Each duplicate of a descriptor lists the descriptor's locks again.
+// As in native/migration/preload/posix-locks.c. Each duplicate of a descriptor lists the descriptor's locks again.
 const MAX_POSIX_LOCKS = 65_536;
 const MAX_FDINFO_BYTES = 8 << 20; // holds the fdinfo lines of MAX_POSIX_LOCKS locks
 
@@ -213,7 +213,7 @@ async function readAllThreadCalls(threads: ReadonlyMap<number, ThreadWait>): Pro
 function dumpRefusal(pid: number, comm: string, error: string, confined: Refusal | undefined): Refusal {
   if (confined?.code === 'process-confined') return confined; // the dump ends at such a process
   if (error.includes('recvmsg fail: error: Too many references'))
-    return cannotMigrate(pid, comm, refusal('descriptors-just-arrived')); // see preload/passed-descriptors.c
+    return cannotMigrate(pid, comm, refusal('descriptors-just-arrived')); // see migration/preload/passed-descriptors.c
   // Only kcmp(2) reveals a shared address space, and the case is too rare to check for each migration.
   return error.startsWith("Can't make VM id")
     ? cannotMigrate(pid, comm, refusal('shared-address-space'))

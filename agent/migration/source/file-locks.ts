@@ -35,9 +35,9 @@ const MAX_OPTIONAL_FREEZE_ATTEMPTS = 10;
 // krg-inject keeps at most 256 descriptors open for a deputy, and up to MAX_CHANNELS of those are channels.
 const MAX_LOCKED_FILES = 150;
 // The file server's placeholder for locks that cannot be listed at the moment; see
-// native/homefs/home/lock-owners.c.
+// native/sandbox/homefs/home/lock-owners.c.
 const PROMISED_LOCK_KIND = 'PROMISED';
-const SETTLE_TIMEOUT_MS = 8000; // longer than CLAIM_TIMEOUT_US in native/homefs/home/mapped-files.c
+const SETTLE_TIMEOUT_MS = 8000; // longer than CLAIM_TIMEOUT_US in native/sandbox/homefs/home/mapped-files.c
 const SETTLE_POLL_INTERVAL_MS = 50;
 // The delay between polls is random, so that the polls do not synchronize with a program that locks
 // periodically.

@@ -11,7 +11,7 @@ import type { TreeFacts } from '../preflight/tree-facts';
 
 type Dependencies = Pick<AgentContext, 'files' | 'table'>;
 
-const FIRST_FILE_FD = 200; // as in native/shim/offset-keeper.c
+const FIRST_FILE_FD = 200; // as in native/guests/shim/offset-keeper.c
 
 /** Returns a channel for each shared file that the guest still has open. */
 export async function findGuestSharedFiles(

@@ -1,7 +1,7 @@
 // Keeps a tree from being dumped if /proc does not show its confinement, and a restore would drop it: a Landlock
 // domain, or a BPF program or device rule of a cgroup.
 //
-// The dump checks every thread for Landlock (native/preload/hidden-state.c). The dump's check disturbs no
+// The dump checks every thread for Landlock (native/migration/preload/hidden-state.c). The dump's check disturbs no
 // program and has no race, but comes after the freeze. A probe before the freeze therefore covers the likely
 // cases: an unprivileged thread needs no_new_privs to enter a domain.
 //
@@ -114,7 +114,7 @@ async function probeThreads(agent: Dependencies, process: NodeProcess, tids: num
 }
 
 /**
- * Returns the credentials of the outsider (native/lib/outsider.h) for the dump of a tree, or undefined if the
+ * Returns the credentials of the outsider (native/migration/tracing/outsider.h) for the dump of a tree, or undefined if the
  * dump needs no check. A mapped user's user namespace would fail the check even without Landlock.
  */
 export function outsiderOf(root: NodeProcess): string | undefined {

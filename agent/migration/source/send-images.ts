@@ -28,7 +28,7 @@ const IMAGES_TIMEOUT_MS = 300_000;
 // In copy (stop-and-copy) mode, the least memory that krg-pages sends separately from the images. Below this
 // size, sending the memory in the images is faster than making CRIU skip the ranges.
 const MIN_LAZY_BYTES = 4 << 20;
-// During a user's restore with lazy memory, descriptor 4000 is /dev/userfaultfd (native/shim/user-criu.c). CRIU
+// During a user's restore with lazy memory, descriptor 4000 is /dev/userfaultfd (native/guests/shim/user-criu.c). CRIU
 // puts its own descriptors just above the highest one of the process.
 const MAX_LAZY_DESCRIPTOR = 3800;
 

@@ -1,4 +1,4 @@
-// Lists the files of a frozen tree's inotify watches for a user's CRIU (native/preload/watched-paths.c). The
+// Lists the files of a frozen tree's inotify watches for a user's CRIU (native/migration/preload/watched-paths.c). The
 // kernel shows only a file handle for each watch, and only root may resolve a handle.
 import { rm, writeFile } from 'node:fs/promises';
 import { bytesOf } from '../../../proto/byte-text';

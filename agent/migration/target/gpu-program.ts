@@ -3,7 +3,7 @@ import { formatVisibleGpus } from '../../platform/linux/gpus';
 import { decodeControl, encodeControl } from '../../platform/wire/control';
 import type { GpuAllocation } from '../trees/gpu-allocations';
 
-/** GPU_LIBRARY_DIRECTORY in native/homefs/remote/sandbox.c. */
+/** GPU_LIBRARY_DIRECTORY in native/sandbox/homefs/remote/sandbox.c. */
 const LIBRARY_DIRECTORY = '/run/krg-gpu';
 
 /**

@@ -38,7 +38,7 @@ type TaskIdentity = Pick<TaskStart__Output, 'uid' | 'gid' | 'credentials'>;
 /** Returns the command prefix that executes a task's process with the task's credentials. */
 export type RunAsCommand = (start: TaskStart__Output) => string[];
 
-/** Hides the task's environment from krg-run-as, which starts as root (native/run-as/main.c). */
+/** Hides the task's environment from krg-run-as, which starts as root (native/guests/run-as/main.c). */
 export const RUN_AS_VARIABLE_PREFIX = 'KRG_ENV_';
 
 /** The root agent's implementation of ReadCredentials. */

@@ -10,7 +10,7 @@ import { RESET_ON_FORK } from '../../platform/linux/proc/proc';
 
 const RLIMIT_NOFILE = 7;
 const UNLIMITED = -1;
-const DEPUTY_DESCRIPTORS = 509; // as in native/deputy/main.c
+const DEPUTY_DESCRIPTORS = 509; // as in native/guests/deputy/main.c
 
 /** Returns the attributes of a process and its main thread, or undefined if the process has exited. */
 export function readAttributes(outerPid: number): ProcessAttributes | undefined {

@@ -51,7 +51,7 @@ export function processRelationsOf(
 }
 
 // The shim puts the guest's group in the foreground of the local pty while the deputy's group is in the
-// foreground on the home node. Otherwise the shim takes the foreground itself (native/shim/terminal.c), and
+// foreground on the home node. Otherwise the shim takes the foreground itself (native/guests/shim/terminal.c), and
 // the result falls back to the foreground group recorded when the guest left home, or to the home session's
 // leader if the recorded group is the guest's own.
 function processRelationsOfGuest(

@@ -113,7 +113,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> {
   private readonly continuedStops = new Map<number, number>();
   /**
    * Deputies that run a sentinel, one per process group. A sentinel is a helper process that detects signals
-   * sent to the whole group (native/deputy/group-sentinel.h).
+   * sent to the whole group (native/guests/deputy/group-sentinel.h).
    */
   private readonly withSentinel = new Set<number>();
   private sentinelAssignment: NodeJS.Immediate | undefined;

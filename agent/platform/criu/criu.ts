@@ -9,7 +9,7 @@ import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR } from 
 import type { ChannelPlan } from '../native/channel';
 
 // The limit for each deleted file that CRIU copies into the images, and for a tree's open deleted files together.
-// The copies pass through memory that no user's limit covers (native/criu-worker/scratch.h).
+// The copies pass through memory that no user's limit covers (native/migration/criu-worker/scratch.h).
 const GHOST_LIMIT_MIB = 256;
 const DUMP_LOG = 'dump.log';
 /** The name of CRIU's restore log, relative to the image directory. */
@@ -45,10 +45,10 @@ export function deletedFileReason(
 }
 
 // TCP connections, including connections that are not yet accepted, stay on the home node and are relayed by
-// the network proxy (native/netproxy). CRIU therefore restores fresh, unconnected sockets in their place.
+// the network proxy (native/sandbox/netproxy). CRIU therefore restores fresh, unconnected sockets in their place.
 const SOCKET_OPTIONS = { tcp_close: true, tcp_skip_in_flight: true } as const;
 
-// Makes krg-skip.so omit CRIU's scan for TCP sockets. As in native/preload/tcp-scan.c.
+// Makes krg-skip.so omit CRIU's scan for TCP sockets. As in native/migration/preload/tcp-scan.c.
 const NO_TCP_KEY = 'krg[no-tcp-sockets]';
 
 // How long CRIU may take to attach to all threads: its own default, plus the time that a busy machine needs for

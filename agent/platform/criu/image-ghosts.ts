@@ -1,7 +1,7 @@
 // Prepares ghost files in CRIU's images for a restore. "Ghost" is CRIU's term for an open file or directory
 // that has been deleted. CRIU recreates a ghost under its old path, where the directory's owner may have
 // placed a symbolic link since. This module therefore gives each ghost an unpredictable new path, in a
-// private directory that native/preload/ghost-directories.c creates during the restore.
+// private directory that native/migration/preload/ghost-directories.c creates during the restore.
 import { randomBytes } from 'node:crypto';
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
 import { open, readdir, rename, stat, writeFile } from 'node:fs/promises';
@@ -103,7 +103,7 @@ export function ghostsIn(remaps: Buffer): NumberMap<number> {
 
 /**
  * Returns files.img with each ghost renamed to `krg-NONCE-ghosts/krg-NONCE-GHOST` in `parent` or in its
- * temporary directory. native/lib/ghost-name.h recognizes these names. Each directory gets its own nonce, because
+ * temporary directory. native/sandbox/common/ghost-name.h recognizes these names. Each directory gets its own nonce, because
  * every user can read a nonce in a temporary directory.
  */
 export function withNewNames(image: Buffer, ghosts: Pick<NumberMap<number>, 'get'>, parent: string): Buffer {

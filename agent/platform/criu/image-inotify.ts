@@ -1,6 +1,6 @@
 // Preserves IN_ONESHOT and IN_EXCL_UNLINK of inotify watches. CRIU dumps both flags, but removes them from the mask
 // during the restore. This module appends the flags to each watch's number, and marks the instance.
-// native/preload/inotify-flags.c reverses the encoding.
+// native/migration/preload/inotify-flags.c reverses the encoding.
 import { changeEntries, changeField, changeImage, messagesAt, numberIn, withFields } from './image-format';
 
 const FILE_INOTIFY = 13; // file_entry of images/fdinfo.proto

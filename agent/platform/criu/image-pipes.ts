@@ -40,7 +40,7 @@ const NO_POSITION = 0xffff_ffff_ffff_ffffn;
 
 // CRIU reopens an inherited descriptor through a symbolic link, so O_NOFOLLOW must be cleared.
 const { O_NOFOLLOW } = constants;
-// This flag has no effect on a pipe. krg uses it to mark a pipe that native/preload/read-write-pipes.c must
+// This flag has no effect on a pipe. krg uses it to mark a pipe that native/migration/preload/read-write-pipes.c must
 // reopen for both reading and writing.
 const READ_WRITE_MARKER = constants.O_NOATIME;
 

@@ -1,7 +1,7 @@
 // Carries the settings of prctl(2) that CRIU drops: the timer slack and the mitigations of speculation of each
 // thread, and PR_SET_MDWE and PR_SET_MEMORY_MERGE of each process. /proc shows the first two, and krg-skip.so
-// asks each process for the others during the dump (native/preload/hidden-state.c). The settings travel as an
-// additional image, a list of calls that krg-ctty.so repeats (native/preload/prctl-settings.c).
+// asks each process for the others during the dump (native/migration/preload/hidden-state.c). The settings travel as an
+// additional image, a list of calls that krg-ctty.so repeats (native/migration/preload/prctl-settings.c).
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { attempt, readStatusText } from '../linux/proc/proc';
@@ -27,7 +27,7 @@ const PR_SPEC = { disable: 4, forceDisable: 8 } as const;
 export interface Answers {
   readonly mdwe: number;
   readonly memoryMerge: number;
-  /** The result of the check for Landlock (native/lib/outsider.h), or 0 if the worker had no outsider. */
+  /** The result of the check for Landlock (native/migration/tracing/outsider.h), or 0 if the worker had no outsider. */
   readonly outsiderAccess: number;
 }
 

@@ -1,6 +1,6 @@
 // Carries a process's personality (setarch) and machine check policy (PR_MCE_KILL) through CRIU's images, which
 // restore neither. Both travel in the unused bits of the umask, where krg-ctty.so finds them; see
-// native/preload/process-flags.c for the layout.
+// native/migration/preload/process-flags.c for the layout.
 import { readLockedFile } from '../linux/proc/exec-locked-entries';
 import { readStat } from '../linux/proc/proc';
 import { changeEntries, changeImage, numberIn, withFields } from './image-format';

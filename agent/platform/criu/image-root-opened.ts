@@ -66,7 +66,7 @@ export interface InheritedFile extends RootOpenedFile {
 
 /**
  * Makes CRIU inherit the open file with the given ID in files.img, instead of opening the recorded path.
- * `from` specifies the file that root opens in its place (native/lib/root-opened-file.h).
+ * `from` specifies the file that root opens in its place (native/migration/common/root-opened-file.h).
  *
  * @returns undefined if files.img has no such ID
  */

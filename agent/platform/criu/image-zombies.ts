@@ -1,6 +1,6 @@
 // Writes the exit status of a zombie, a child that has exited and has not been reaped, into CRIU's core image.
 // A user's CRIU reads the status 0 for a zombie that is not dumpable, which includes every zombie that CRIU
-// has restored with a fatal signal. CRIU's restore also changes some statuses; see native/preload/zombies.c.
+// has restored with a fatal signal. CRIU's restore also changes some statuses; see native/migration/preload/zombies.c.
 import { bytesIn, changeEntries, changeField, changeImage, numberIn, withFields } from './image-format';
 
 const PROCESS = 3; // core_entry.tc

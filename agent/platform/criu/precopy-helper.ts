@@ -1,4 +1,4 @@
-// The agent's client for the helper krg-precopy (native/precopy/main.c). The helper copies the memory of
+// The agent's client for the helper krg-precopy (native/migration/precopy/main.c). The helper copies the memory of
 // running processes into CRIU images in rounds, so that CRIU has little left to dump while the processes are
 // frozen. Migrations and checkpoints both use the helper. See docs/design/memory-transfer.md.
 import { rmSync } from 'node:fs';

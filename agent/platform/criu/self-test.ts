@@ -1,4 +1,4 @@
-// The CRIU self-test: dumps and restores a tiny process (native/probe) with the requests, helper programs and
+// The CRIU self-test: dumps and restores a tiny process (native/migration/probe) with the requests, helper programs and
 // preloaded libraries that migrations and checkpoints use. The test detects a CRIU that cannot work on this
 // kernel, and a CRIU build whose C library calls bypass krg's preloaded libraries. See
 // docs/design/criu-workarounds.md.
@@ -21,7 +21,7 @@ const STEP_TIMEOUT_MS = 60_000; // a step normally takes milliseconds, but emula
 const NEW_NAMESPACE = ['--pid', '--fork', '--kill-child', '--mount-proc', '--'];
 const MAX_QUOTED_CHARACTERS = 300;
 
-/** The meaning of the restored probe's exit status (native/probe/main.c). */
+/** The meaning of the restored probe's exit status (native/migration/probe/main.c). */
 const PROBE_FAILURES: Readonly<Record<number, string>> = {
   10: 'the restored process has the wrong memory contents',
   11: "krg-skip.so does not intercept this CRIU build's page scans",
@@ -152,7 +152,7 @@ async function restore(
   throw new Error(PROBE_FAILURES[failure.code ?? 0] ?? `the restore failed: ${reason}`);
 }
 
-// CRIU enters a guest's sandbox inside krg's wrapper of recv() (native/preload/enter-sandbox.c). With invalid
+// CRIU enters a guest's sandbox inside krg's wrapper of recv() (native/migration/preload/enter-sandbox.c). With invalid
 // sandbox descriptors, a working wrapper stops CRIU with a known message.
 async function checkSandboxHook({ command, nativeDirectory }: SelfTestContext): Promise<void> {
   const variables = [`LD_PRELOAD=${join(nativeDirectory, 'krg-ctty.so')}`, 'KRG_SANDBOX=0,0,0,0'];

@@ -100,7 +100,7 @@ const FUTEX_WAIT_BITSET = 9n; // takes an absolute timeout
 
 /** FUTEX_LOCK_PI, FUTEX_WAIT_REQUEUE_PI and FUTEX_LOCK_PI2, which no signal handler interrupts. */
 const UNINTERRUPTIBLE_FUTEX_COMMANDS: ReadonlySet<bigint> = new Set([6n, 11n, 13n]);
-/** The upper bits of a restart mark. Must match RESTART_MARK in native/preload/detach.c. */
+/** The upper bits of a restart mark. Must match RESTART_MARK in native/migration/preload/detach.c. */
 const RESTART_MARK = 0x6b72_6772_7374_0000n;
 const ERESTARTSYS = 512n;
 const ERESTARTNOHAND = 514n;
@@ -124,7 +124,7 @@ const RESTART_BLOCK_SYSCALLS: ReadonlySet<bigint> = new Set([
 
 /**
  * Calls that CRIU itself rewinds for a restart, and that any signal handler interrupts (ERESTARTNOHAND). The
- * last three get this code from native/lib/timed-waits.c.
+ * last three get this code from native/migration/tracing/timed-waits.c.
  */
 const ERESTARTNOHAND_SYSCALLS: ReadonlySet<bigint> = new Set([
   SYSCALL.pause,
@@ -204,7 +204,7 @@ export function wouldFailWithEintr(call: Syscall | undefined): boolean {
   );
 }
 
-/** Whether the call is one of the waits that native/lib/timed-waits.c continues. */
+/** Whether the call is one of the waits that native/migration/tracing/timed-waits.c continues. */
 export function hasTimeoutInMemory({ number, args }: Syscall): boolean {
   const register = TIMEOUT_POINTER_REGISTERS[String(number)];
   return register !== undefined && args[register === 'dx' ? 2 : 3] !== 0n;

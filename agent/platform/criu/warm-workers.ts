@@ -145,7 +145,7 @@ export class WarmWorkers {
   }
 }
 
-// Also removes the copies of smaps that are stored next to the skip file (native/preload/smaps.c).
+// Also removes the copies of smaps that are stored next to the skip file (native/migration/preload/smaps.c).
 function removeSkipFiles(file: string): void {
   const name = basename(file);
   for (const other of readdirSync(dirname(file)))

@@ -1,4 +1,4 @@
-// The agent's handle on one CRIU dump process, which runs under krg-criu-worker (native/criu-worker/main.c).
+// The agent's handle on one CRIU dump process, which runs under krg-criu-worker (native/migration/criu-worker/main.c).
 // The worker starts before the process tree is frozen, to keep CRIU's startup out of the downtime, and serves
 // a single request.
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ export interface WorkerOptions {
    * container.
    */
   readonly timeNamespacePid?: number | undefined;
-  /** The credentials of the process for the check for Landlock, as UID:GID:CAPABILITIES (native/lib/outsider.h). */
+  /** The credentials of the process for the check for Landlock, as UID:GID:CAPABILITIES (native/migration/tracing/outsider.h). */
   readonly outsider?: string | undefined;
   /** CRIU's credentials, which must be those of the tree. See docs/design/unprivileged-criu.md. */
   readonly owner: Owner;
@@ -39,7 +39,7 @@ export interface WorkerOptions {
  * files of its home node.
  */
 export interface SandboxDumpOptions {
-  /** The sandbox, as in native/lib/sandbox.h. */
+  /** The sandbox, as in native/sandbox/common/sandbox.h. */
   readonly sandboxHolder: string;
   /** The cgroup in which the tree is frozen. */
   readonly freezer: string;
@@ -183,7 +183,7 @@ function reportsSuccess(response: Buffer): boolean {
 const VALIDATE_BY_SIZE = ['--file-validation', 'filesize'];
 
 /**
- * The path under which CRIU reaches the freezer cgroup from inside a sandbox. native/criu-worker/freezer.c opens
+ * The path under which CRIU reaches the freezer cgroup from inside a sandbox. native/migration/criu-worker/freezer.c opens
  * the cgroup as this descriptor.
  */
 export const SANDBOX_FREEZER_PATH = '/proc/self/fd/3000';

@@ -137,7 +137,7 @@ export function diskFullReason(
 
 /**
  * Whether the file system still has a safety margin of free space and inodes. Incoming CRIU images can come
- * from any user and must not fill the disk. native/lib/disk-margin.h applies the same rule.
+ * from any user and must not fill the disk. native/migration/memory/disk-margin.h applies the same rule.
  *
  * @param addedBytes the size of a file that is about to be written
  */

@@ -317,7 +317,7 @@ export interface GuestRecord {
   readonly user?: { readonly uid: number; readonly gid: number };
   /** Undefined if the guest uses this node's own files and network. */
   readonly sandbox?: SandboxRecord;
-  /** The shim has given every process a seccomp filter (native/lib/notify-filter.h). */
+  /** The shim has given every process a seccomp filter (native/guests/common/notify-filter.h). */
   readonly hasShimFilter?: boolean;
   /** The shim's filter reports kill(2). */
   readonly hasKillFilter?: boolean;

@@ -51,7 +51,7 @@ const DELEGATED_FREEZER_GID = 65_534; // nogroup; the group has no write access 
 // node. All guests from that cgroup are placed in the shared level, so that they share its limits.
 const SHARED_PREFIX = '@';
 // The name suffix of a cgroup with a guest's orphans that a checkpoint has omitted. homefs does not log their file
-// changes (native/homefs/remote/request-origin.c). The suffix is not part of the capability record.
+// changes (native/sandbox/homefs/remote/request-origin.c). The suffix is not part of the capability record.
 const OMITTED_SUFFIX = '.omitted';
 // Tasks run in `tasks/SHARED_LEVELS/processes`, because a cgroup that enables controllers cannot have processes.
 const TASK_LEAF = 'processes';
@@ -268,7 +268,7 @@ export class Cgroups {
     if (entered !== undefined || isDelegated) return entered !== undefined;
     const path = this.make(`${guest ?? 'cap'}/${name}${this.isOmitted(pid) ? OMITTED_SUFFIX : ''}`);
     const previousPath = this.pathOf(pid);
-    // The shim may have frozen the previous cgroup when the guest's lease expired (native/shim/lease.c).
+    // The shim may have frozen the previous cgroup when the guest's lease expired (native/guests/shim/lease.c).
     if (guest !== undefined && previousPath !== undefined) Cgroups.copyFreezeState(path, previousPath);
     Cgroups.tryAdd(path, process);
     return true;

@@ -78,8 +78,8 @@ export class SupervisedNamespace implements GuestNamespace {
 }
 
 /**
- * How homefs learns of a guest's lock on a directory: through a BPF program (native/init/flock-hook.h), through
- * the guest's seccomp filter (native/init/flock-worker.h), or not at all.
+ * How homefs learns of a guest's lock on a directory: through a BPF program (native/guests/init/flock-hook.h), through
+ * the guest's seccomp filter (native/guests/init/flock-worker.h), or not at all.
  */
 export type FlockDetection = 'hook' | 'filter' | 'none';
 

@@ -1,5 +1,5 @@
 // Calls the C helpers whose requests are HELPER_REQUEST frames on standard input, and whose replies are
-// HELPER_REPLY frames on standard output; see native/lib/control.h.
+// HELPER_REPLY frames on standard output; see native/base/agent/control.h.
 import { execFile, type ExecLimits } from './child-process';
 import { decodeControl, encodeControl, type Inputs, type Outputs } from '../wire/control';
 import { encodeFrame, FRAME, FrameReader } from '../wire/frames';

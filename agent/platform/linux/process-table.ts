@@ -57,13 +57,13 @@ interface ProcessFacts {
 
 // Matches krg's helper programs. Excludes krg-command and krg-proc-view, which users run under names such as
 // migrate and krgps.
-/** The name of the process that has the PID of guests' parent (native/stand-in/main.c). */
+/** The name of the process that has the PID of guests' parent (native/guests/stand-in/main.c). */
 export const STAND_IN_COMM = 'krg-stand-in';
 const KRG_PROGRAM_PATTERN = /\/(krg-(?!command|proc-view)[a-z-]+)( \(deleted\))?$/;
 
 /**
  * The location of krg's programs inside a sandbox, where a guest sees its home node's files. Only root can
- * mount this directory (native/homefs).
+ * mount this directory (native/sandbox/homefs).
  */
 export const SANDBOX_PROGRAM_DIRECTORY = '/run/krg-programs';
 
@@ -80,16 +80,16 @@ const MAX_ANCESTRY_READS = 32;
 const PROCESSES_PER_TURN = 1000;
 const MAX_SKIPPED_LISTINGS = 5; // /proc is listed at least once in this many refreshes
 
-// The name of a remotely launched process that is paused before its execve (native/shim/launch.c). Such a
+// The name of a remotely launched process that is paused before its execve (native/guests/shim/launch.c). Such a
 // process already counts as a guest.
 export const PAUSED_LAUNCH_COMM = 'krg-launching';
-/** The name of a krgrun process that waits in the queue (native/krgrun/queue.c). */
+/** The name of a krgrun process that waits in the queue (native/commands/krgrun/queue.c). */
 export const QUEUED_COMM = 'krgrun-queued';
 /**
- * The name of a deputy's helper that detects signals to the process group (native/deputy/group-sentinel.c).
+ * The name of a deputy's helper that detects signals to the process group (native/guests/deputy/group-sentinel.c).
  */
 export const SENTINEL_COMM = 'krg-sentinel';
-const DEPUTY_HELPER_COMMS: ReadonlySet<string> = new Set([SENTINEL_COMM, 'krg-locks']); // native/deputy/locks.c
+const DEPUTY_HELPER_COMMS: ReadonlySet<string> = new Set([SENTINEL_COMM, 'krg-locks']); // native/guests/deputy/locks.c
 // The agent and these helpers run between most refreshes, but only their existence matters, so they are not reread.
 // A helper does not qualify if its UID matters, or if it forks children that execute other programs.
 const PERMANENT_HELPER_COMMS: ReadonlySet<string> = new Set([

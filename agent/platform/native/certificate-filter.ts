@@ -1,5 +1,5 @@
 // Loads the addon that rejects certificates whose decoding would stall the agent in a TLS handshake
-// (native/certificate-filter/addon.c).
+// (native/transport/certificate-filter/addon.c).
 import { join } from 'node:path';
 
 /**

@@ -13,7 +13,7 @@ const BACKSTOP_TIMEOUT_MS = 30_000; // the helper itself gives up on a thread af
 const MAX_REMEMBERED_PROCESSES = 4096;
 const CGROUP_RESULT_TTL_MS = 5_000;
 
-/** The descriptions of the helper's findings, by exit status (native/confinement/main.c). */
+/** The descriptions of the helper's findings, by exit status (native/migration/confinement/main.c). */
 export const LANDLOCK = 'a Landlock domain';
 const FINDINGS: ReadonlyMap<number | null, string> = new Map([
   [3, LANDLOCK],

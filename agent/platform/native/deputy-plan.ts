@@ -1,5 +1,5 @@
 // Builds the DeputyPlan message, which holds the parameters of a deputy: the relay that replaces a migrated
-// process on its home node. native/lib/deputy-plan.c decodes the message from the deputy's environment.
+// process on its home node. native/migration/common/deputy-plan.c decodes the message from the deputy's environment.
 import { encodeControl, type DeputyPlan, type PlannedChannel } from '../wire/control';
 import type { ChannelPlan } from './channel';
 

@@ -1,4 +1,4 @@
-// The agent's client for krg-exit-watch (native/exit-watch/main.c), which reports the exit status of processes
+// The agent's client for krg-exit-watch (native/services/exit-watch/main.c), which reports the exit status of processes
 // that are not the agent's children. The helper exits with the agent, and is restarted after a crash.
 import { join } from 'node:path';
 import { settlesWithin } from '../daemon/bounded-wait';

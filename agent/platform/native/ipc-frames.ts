@@ -1,5 +1,5 @@
 // Converts between frames and the messages of a Node.js IPC channel, on which krg-listener and krg-dispatch pass
-// sockets to the agent. The other end is native/lib/node-ipc.c. Does no I/O.
+// sockets to the agent. The other end is native/base/agent/node-ipc.c. Does no I/O.
 import type { Frame } from '../wire/frames';
 
 /** Returns the argument for `ChildProcess.send()`: the frame's type and payload in hexadecimal. */

@@ -1,5 +1,5 @@
 // The agent's connection to krg-init, which reports the guests' kill(2) calls for PIDs that the guest namespace
-// lacks (native/init/kill-relay.h). agent/api/processes/guest-kills.ts performs the calls.
+// lacks (native/guests/init/kill-relay.h). agent/api/processes/guest-kills.ts performs the calls.
 import { guestRange } from '../../../proto/pid';
 import type { SupervisedNamespace } from '../linux/guest-namespace';
 import { decodeControl, encodeControl, type NotifyFilter, type Outputs } from '../wire/control';

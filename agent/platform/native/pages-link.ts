@@ -36,7 +36,7 @@ export type PagesRole = 'serve' | 'fetch';
 // krg-pages may be too busy to read the order to exit, so the agent sends SIGTERM after a grace
 // period. `serve` gets no time, because the target must not read the memory of a tree that resumes on the source.
 const EXIT_GRACE_MS: Record<PagesRole, number> = { serve: 0, fetch: 5000 };
-// Equals LINGER_TIMEOUT_MS in native/pages/fetch.c, after which the helper exits anyway.
+// Equals LINGER_TIMEOUT_MS in native/migration/pages/fetch.c, after which the helper exits anyway.
 const COMMITTED_EXIT_GRACE_MS = 600_000;
 
 /**

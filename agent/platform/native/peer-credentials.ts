@@ -15,7 +15,7 @@ export interface Caller {
   readonly userName?: string;
 }
 
-/** The group with which krg's programs connect and listen as root. Must match native/lib/root-socket.h. */
+/** The group with which krg's programs connect and listen as root. Must match native/base/io/root-socket.h. */
 export const CONTROL_GID = 65_528;
 
 /** Whether the peer is root with the capability to change its group, unlike a confined service with UID 0. */

@@ -1,4 +1,4 @@
-// The agent's client for krg-procctl (native/procctl/main.c), which acts on processes with a user's credentials, so
+// The agent's client for krg-procctl (native/services/procctl/main.c), which acts on processes with a user's credentials, so
 // that the kernel checks the permissions. All PIDs are in the agent's PID namespace.
 import { join } from 'node:path';
 import type { AttributeRequest, PriorityRequest, SignalRequest, TargetResult } from '../wire/control';

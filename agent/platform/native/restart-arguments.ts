@@ -1,4 +1,4 @@
-// Builds the command line of krg-restart, which native/restart/plan.c decodes. Does no I/O.
+// Builds the command line of krg-restart, which native/migration/restart/plan.c decodes. Does no I/O.
 import { encodeControl, type RestartPlan } from '../wire/control';
 
 // The kernel limits one argument to 128 KiB. Must be even, so that no byte is split.

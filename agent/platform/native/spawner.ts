@@ -1,4 +1,4 @@
-// Starts the agent's child programs through the small helper krg-spawn (native/spawn/main.c). Forking the
+// Starts the agent's child programs through the small helper krg-spawn (native/services/spawn/main.c). Forking the
 // agent itself would block the event loop for 3 to 5 ms each time.
 import { constants as files, openSync } from 'node:fs';
 import type { ChildProcess } from 'node:child_process';

@@ -1,4 +1,4 @@
-// The agent's access to users' files, through a pool of krg-user-files helper processes (native/user-files/).
+// The agent's access to users' files, through a pool of krg-user-files helper processes (native/migration/user-files/).
 // The agent never opens or stats a user's file itself, because a file system can block a caller forever. A
 // blocked helper is killed after a timeout.
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';

@@ -25,7 +25,7 @@ import type { ProcFd } from '../../platform/linux/proc/proc';
 import { queueContentsReason } from '../../migration/preflight/socket-queues';
 
 const UNLINKED_PATTERN = / \(deleted\)$/;
-const MAX_DESCRIPTORS = 1024; // MAX_LAUNCH_DESCRIPTORS in native/lib/launch-spec.h
+const MAX_DESCRIPTORS = 1024; // MAX_LAUNCH_DESCRIPTORS in native/guests/common/launch-spec.h
 
 export interface LaunchPlan {
   readonly channels: readonly ChannelPlan[];

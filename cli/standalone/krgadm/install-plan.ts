@@ -34,7 +34,7 @@ export const SYSTEMD_TARGETS = {
   'krg.sysctl.conf': '/usr/local/lib/sysctl.d/60-krg.conf',
 } as const;
 
-/** The configuration of the PAM service with which the agent checks accounts (native/account). */
+/** The configuration of the PAM service with which the agent checks accounts (native/services/account). */
 export const PAM_FILE = '/etc/pam.d/krg';
 
 /** Returns the default contents of PAM_FILE. `rules` is the distribution's file with the common account rules. */

@@ -1,5 +1,5 @@
 // The parts of krgtop, krgpgrep and krgpstree that top, pgrep and pstree cannot provide: the help, the version
-// and `--json`. krg-proc-view (native/proc-view/main.c) executes this code for these options only.
+// and `--json`. krg-proc-view (native/commands/proc-view/main.c) executes this code for these options only.
 import type { Command } from 'commander';
 import { ok, type Result } from '../../../proto/errors';
 import { PROCESS_COLUMNS } from '../../format/process-columns';

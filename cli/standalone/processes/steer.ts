@@ -1,5 +1,5 @@
 // Sends signals and changes nice values across the cluster for top and htop running under krgtop. The preload
-// library (native/preload/steer.c) forwards those system calls as one request per line, and this module
+// library (native/commands/preload/steer.c) forwards those system calls as one request per line, and this module
 // answers each request with an errno.
 import { constants } from 'node:os';
 import { createInterface } from 'node:readline';

@@ -1,4 +1,4 @@
-// The options of krgrun, for its help and shell completion. The C program native/krgrun/main.c parses the
+// The options of krgrun, for its help and shell completion. The C program native/commands/krgrun/main.c parses the
 // options for ordinary commands, and krgrun-task.ts parses those for tasks.
 import { Option, type Command } from 'commander';
 import type { Terminal } from '../../in-agent/command';

@@ -1,5 +1,5 @@
 // Tests that a blocked transfer returns its full count, although each freeze and each ptrace stop ends the system
-// call early. See native/lib/short-transfers.h.
+// call early. See native/migration/tracing/short-transfers.h.
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';

@@ -1,4 +1,4 @@
-// Tests an ordinary user's kill(2) on a remote node for processes on other nodes (native/init/kill-relay.h), and
+// Tests an ordinary user's kill(2) on a remote node for processes on other nodes (native/guests/init/kill-relay.h), and
 // that the seccomp filter behind it neither prevents a migration nor hides a program's own confinement.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

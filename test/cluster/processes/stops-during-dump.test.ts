@@ -1,5 +1,5 @@
 // Tests the signals of job control while the program is frozen, or traced by CRIU. SIGSTOP and SIGCONT stop a traced
-// thread even if the thread blocks all signals. See native/preload/job-control.c.
+// thread even if the thread blocks all signals. See native/migration/preload/job-control.c.
 import type { Lab } from '../../helpers/lab';
 import { migrateTo } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';

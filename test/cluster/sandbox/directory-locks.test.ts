@@ -1,5 +1,5 @@
 // Tests flock(2) on a directory, which FUSE does not pass to the home node. The kernel decides which mechanism
-// these tests cover: the BPF hook (native/init/flock-hook.h) or the seccomp filter (native/init/flock-worker.h).
+// these tests cover: the BPF hook (native/guests/init/flock-hook.h) or the seccomp filter (native/guests/init/flock-worker.h).
 // To test the hook on a kernel that refuses it, run: scripts/vm trixie jest test/cluster/sandbox/directory-locks
 import { eventually } from '../../helpers/eventually';
 import { startLab, type Lab } from '../../helpers/lab';

@@ -232,7 +232,7 @@ test('migrates a program onward while the claim of its locked, mapped file is pe
     `import mmap, os; memory = mmap.mmap(os.open('${path}', os.O_RDWR), 0); input('mapped')`,
   );
   await mapper.waitForOutput(/mapped/);
-  const claimExpiresMs = performance.now() + 5_000; // CLAIM_TIMEOUT_US in native/homefs/home/mapped-files.c
+  const claimExpiresMs = performance.now() + 5_000; // CLAIM_TIMEOUT_US in native/sandbox/homefs/home/mapped-files.c
   await shell('n1', 'rm home-restored*');
   await departure;
   const onward = migrateTo(lab, pid, 'n3');

@@ -4,9 +4,9 @@
  * input is a u8 of `enum flag`, a u8 amount of padding, and the handshake message.
  *
  * Replaces: SSL_get_certificate
- * Covers: certificate-filter/addon.c
+ * Covers: transport/certificate-filter/addon.c
  */
-#include "certificate-filter/addon.c"
+#include "transport/certificate-filter/addon.c"
 
 #include "isolation.h"
 

@@ -4,12 +4,12 @@
  *
  * Links: shim
  * Replaces: fdopen
- * Covers: restart/criu-reader.c lib/criu-worker.c
+ * Covers: migration/restart/criu-reader.c migration/criu/criu-worker.c
  */
-#include "restart/criu-reader.c"
+#include "migration/restart/criu-reader.c"
 
+#include "guests/shim/restore.h"
 #include "isolation.h"
-#include "shim/restore.h"
 
 static FILE *last_stream;
 

@@ -4,11 +4,11 @@
  * the image.
  *
  * Links: precopy
- * Covers: precopy/pagemap.c
+ * Covers: migration/precopy/pagemap.c
  */
 #include "isolation.h"
-#include "lib/page-flags.h"
-#include "precopy/pagemap.h"
+#include "migration/memory/page-flags.h"
+#include "migration/precopy/pagemap.h"
 
 #include <fcntl.h>
 #include <unistd.h>

@@ -4,10 +4,10 @@
  * only in the thread that CRIU is resuming. The input is a u8 of `enum flag`, a u8 ordinal of the system call
  * that fails, and the list, which also serves as the name.
  *
- * Covers: preload/prctl-settings.c preload/zombies.c
+ * Covers: migration/preload/prctl-settings.c migration/preload/zombies.c
  */
+#include "base/system/no-libc.h"
 #include "isolation.h"
-#include "preload/no-libc.h"
 
 #include <stdlib.h>
 
@@ -15,11 +15,11 @@ static long simulate_call(long number, const long *arguments);
 #define preload_syscall6 simulate_call
 #define preload_syscall(number, ...) simulate_call(number, (const long[6]){__VA_ARGS__})
 #define preload_syscall5 preload_syscall
-#include "preload/prctl-settings.c"
+#include "migration/preload/prctl-settings.c"
 
 #define prctl preloaded_prctl
 #define kill preloaded_kill
-#include "preload/zombies.c"
+#include "migration/preload/zombies.c"
 
 enum flag { IS_COMPAT = 1, IS_OLD_KERNEL = 2 };
 enum { THREAD = 1 };

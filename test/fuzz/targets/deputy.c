@@ -4,9 +4,10 @@
  *
  * Links: deputy
  * Replaces: ppoll sentinel_work kill_self
- * Covers: deputy/main.c deputy/signals.c deputy/terminal.c deputy/checkpoints.c streams/replay-buffer.c
+ * Covers: guests/deputy/main.c guests/deputy/signals.c guests/deputy/terminal.c guests/deputy/checkpoints.c
+ * transport/streams/replay-buffer.c
  */
-#include "lib/linux-calls.h"
+#include "base/system/linux-calls.h"
 #include "relay-link.h"
 
 #include <sys/ioctl.h>
@@ -23,8 +24,8 @@ static int skip_call(long first, ...) {
 #define setrlimit skip_call
 #define fork() 0 /* continues as the stream holder */
 #define main deputy_main
-#include "deputy/main.c"
-#include "deputy/signals.c"
+#include "guests/deputy/main.c"
+#include "guests/deputy/signals.c"
 #undef main
 
 enum { GUEST_PID = 2 };

@@ -2,11 +2,11 @@
  * Fuzzes the first bytes of a connection to the cluster port, which unauthenticated peers control. Each
  * message of the input arrives separately on one connection.
  *
- * Covers: dispatch/router.c
+ * Covers: transport/dispatch/router.c
  * Replaces: connect
  */
-#include "dispatch/router.c"
 #include "support.h"
+#include "transport/dispatch/router.c"
 
 #include <stdlib.h>
 

@@ -5,7 +5,7 @@
  *
  * Links: homefs
  * Replaces: dry_run open_by_handle_at
- * Covers: homefs/remote/change-events.c homefs/remote/replayer.c
+ * Covers: sandbox/homefs/remote/change-events.c sandbox/homefs/remote/replayer.c
  */
 #include "isolation.h"
 
@@ -19,8 +19,8 @@ static const char *redirect(const char *path) {
 }
 #define statx(directory, path, ...) statx(directory, redirect(path), __VA_ARGS__)
 #define chdir(path) chdir(redirect(path))
-#include "homefs/remote/change-events.c"
-#include "homefs/remote/replayer.c"
+#include "sandbox/homefs/remote/change-events.c"
+#include "sandbox/homefs/remote/replayer.c"
 
 enum event {
     EVENT_CHANGE, /* from the home node: a `struct change` */

@@ -5,9 +5,9 @@
  * Links: homefs
  * Replaces: receive_connection tls_session tls_handshake tls_read tls_write tls_flush
  * Replaces: tls_has_input SSL_free deliver_reply queue_invalidation report_fatal
- * Covers: homefs/remote/home-link.c homefs/tls-link.c
+ * Covers: sandbox/homefs/remote/home-link.c sandbox/homefs/common/tls-link.c
  */
-#include "homefs/remote/home-link.c"
+#include "sandbox/homefs/remote/home-link.c"
 
 #include "fake-tls.h"
 

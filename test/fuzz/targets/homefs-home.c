@@ -6,25 +6,27 @@
  * Links: homefs
  * Replaces: allocate_shared init_fanotify_groups init_event_queue fanotify_indicator reply_to_agent
  * Replaces: notify_agent
- * Covers: homefs/home/requests.c homefs/home/attribute-requests.c homefs/home/directory-requests.c
- * Covers: homefs/home/file-requests.c homefs/home/name-requests.c homefs/home/entries.c homefs/home/inodes.c
- * Covers: homefs/home/handles.c homefs/home/replies.c homefs/home/locks.c homefs/home/mapped-files.c
- * Covers: homefs/home/shadow-locks.c homefs/home/page-twins.c homefs/home/lock-conflicts.c
- * Covers: homefs/home/special-files.c homefs/home/deadlock-probes.c
- * Covers: homefs/home/content-log.c homefs/home/name-log.c
+ * Covers: sandbox/homefs/home/requests.c sandbox/homefs/home/attribute-requests.c
+ * sandbox/homefs/home/directory-requests.c Covers: sandbox/homefs/home/file-requests.c
+ * sandbox/homefs/home/name-requests.c sandbox/homefs/home/entries.c sandbox/homefs/home/inodes.c Covers:
+ * sandbox/homefs/home/handles.c sandbox/homefs/home/replies.c sandbox/homefs/home/locks.c
+ * sandbox/homefs/home/mapped-files.c Covers: sandbox/homefs/home/shadow-locks.c
+ * sandbox/homefs/home/page-twins.c sandbox/homefs/home/lock-conflicts.c Covers:
+ * sandbox/homefs/home/special-files.c sandbox/homefs/home/deadlock-probes.c Covers:
+ * sandbox/homefs/home/content-log.c sandbox/homefs/home/name-log.c
  */
-#include "homefs/home/locks.c"
+#include "sandbox/homefs/home/locks.c"
 
-#include "homefs/home/cache-invalidation.h"
-#include "homefs/home/content-log.h"
-#include "homefs/home/hidden-paths.h"
-#include "homefs/home/name-log.h"
-#include "homefs/home/requests.h"
-#include "homefs/home/savepoints.h"
-#include "homefs/home/special-files.h"
-#include "homefs/home/undo-log.h"
+#include "base/agent/control.h"
 #include "isolation.h"
-#include "lib/control.h"
+#include "sandbox/homefs/home/cache-invalidation.h"
+#include "sandbox/homefs/home/content-log.h"
+#include "sandbox/homefs/home/hidden-paths.h"
+#include "sandbox/homefs/home/name-log.h"
+#include "sandbox/homefs/home/requests.h"
+#include "sandbox/homefs/home/savepoints.h"
+#include "sandbox/homefs/home/special-files.h"
+#include "sandbox/homefs/home/undo-log.h"
 
 #include <sys/resource.h>
 

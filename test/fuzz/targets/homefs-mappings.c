@@ -6,7 +6,7 @@
  *
  * Links: homefs
  * Replaces: read_text
- * Covers: homefs/mapping-helper.c
+ * Covers: sandbox/homefs/common/mapping-helper.c
  */
 #include "isolation.h"
 
@@ -51,7 +51,7 @@ static ssize_t read_line(char **line, size_t *capacity, FILE *file) {
 #define statx(directory, path, ...) statx(directory, ".", __VA_ARGS__)
 #define setitimer(...) 0
 #define syscall(...) open("1", O_WRONLY)
-#include "homefs/mapping-helper.c"
+#include "sandbox/homefs/common/mapping-helper.c"
 
 static void play(struct reader input) {
     struct query query = {0};

@@ -7,11 +7,11 @@
  * Links: homefs
  * Replaces: create_file_system mount_context make_mount clone_mount attach_mount open_mount_point
  * Replaces: drop_unused_dentries open_by_handle_at setns setresuid send_with_fd
- * Covers: homefs/remote/mounter.c
+ * Covers: sandbox/homefs/remote/mounter.c
  */
-#include "homefs/remote/mounter.c"
+#include "sandbox/homefs/remote/mounter.c"
 
-#define connection frame_connection /* lib/frames.h has a structure of the same name */
+#define connection frame_connection /* base/agent/frames.h has a structure of the same name */
 #include "isolation.h"
 #undef connection
 

@@ -4,10 +4,10 @@
  *
  * Links: homefs
  * Replaces: allocate_shared tls_link_send
- * Covers: homefs/remote/attr-cache.c homefs/remote/fuse-device.c homefs/remote/mapped-reads.c
- * Covers: homefs/remote/opened-contents.c
+ * Covers: sandbox/homefs/remote/attr-cache.c sandbox/homefs/remote/fuse-device.c
+ * sandbox/homefs/remote/mapped-reads.c Covers: sandbox/homefs/remote/opened-contents.c
  */
-#include "homefs/remote/fuse-device.c"
+#include "sandbox/homefs/remote/fuse-device.c"
 
 #include "isolation.h"
 

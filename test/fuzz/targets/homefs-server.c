@@ -7,10 +7,10 @@
  * Replaces: receive_connection tls_session tls_handshake tls_read tls_write tls_flush
  * Replaces: tls_has_input SSL_free
  * Replaces: allocate_shared reset_worker report_status report_status_text record_change highest_node
- * Covers: homefs/home/server.c homefs/tls-link.c transport/acceptor.c
+ * Covers: sandbox/homefs/home/server.c sandbox/homefs/common/tls-link.c transport/connections/acceptor.c
  */
-#include "homefs/home/cache-invalidation.c"
-#include "homefs/home/server.c"
+#include "sandbox/homefs/home/cache-invalidation.c"
+#include "sandbox/homefs/home/server.c"
 
 #include "fake-tls.h"
 

@@ -3,12 +3,12 @@
  * Files are really opened, but the calls that would change the process are skipped.
  *
  * Links: shim
- * Covers: lib/launch-spec.c shim/launch.c
+ * Covers: guests/common/launch-spec.c guests/shim/launch.c
  */
+#include "base/files/text-files.h"
+#include "base/system/linux-calls.h"
 #include "isolation.h"
-#include "lib/linux-calls.h"
-#include "lib/seccomp-filter.h"
-#include "lib/text-files.h"
+#include "migration/common/seccomp-filter.h"
 
 #include <sys/personality.h>
 #include <sys/prctl.h>
@@ -32,8 +32,8 @@ static int skip_call(long first, ...) {
 #define join_new_keyring() 0
 #define write_text(path, text) 0
 #define install_seccomp_filter() true
-#include "lib/launch-spec.c"
-#include "shim/launch.c"
+#include "guests/common/launch-spec.c"
+#include "guests/shim/launch.c"
 
 static void play(struct reader input) {
     static struct ends ends;

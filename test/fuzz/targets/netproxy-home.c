@@ -4,11 +4,12 @@
  *
  * Links: netproxy
  * Replaces: tls_read tls_write tls_flush tls_has_input drain_agent_frames report_status
- * Covers: netproxy/link.c netproxy/flows.c netproxy/home/connect.c netproxy/home/ping.c
- * Covers: netproxy/home/ports.c netproxy/home/services.c netproxy/home/socket-migration.c
- * Covers: netproxy/home/flow-pairs.c netproxy/home/port-conflicts.c netproxy/tcp-relay.c
+ * Covers: sandbox/netproxy/common/link.c sandbox/netproxy/common/flows.c sandbox/netproxy/home/connect.c
+ * sandbox/netproxy/home/ping.c Covers: sandbox/netproxy/home/ports.c sandbox/netproxy/home/services.c
+ * sandbox/netproxy/home/socket-migration.c Covers: sandbox/netproxy/home/flow-pairs.c
+ * sandbox/netproxy/home/port-conflicts.c sandbox/netproxy/common/tcp-relay.c
  */
-#include "netproxy/home/home.c"
+#include "sandbox/netproxy/home/home.c"
 
 #include "netproxy-link.h"
 

@@ -4,11 +4,13 @@
  *
  * Links: netproxy
  * Replaces: tls_read tls_write tls_flush tls_has_input drain_agent_frames report_status
- * Covers: netproxy/link.c netproxy/flows.c netproxy/remote/packets.c netproxy/remote/peer-socket.c
- * Covers: netproxy/remote/remote.c netproxy/remote/services.c netproxy/remote/port-reservations.c
- * Covers: netproxy/remote/guest-ports.c netproxy/remote/addresses.c netproxy/tcp-relay.c
+ * Covers: sandbox/netproxy/common/link.c sandbox/netproxy/common/flows.c sandbox/netproxy/remote/packets.c
+ * sandbox/netproxy/remote/peer-socket.c Covers: sandbox/netproxy/remote/remote.c
+ * sandbox/netproxy/remote/services.c sandbox/netproxy/remote/port-reservations.c Covers:
+ * sandbox/netproxy/remote/guest-ports.c sandbox/netproxy/remote/addresses.c
+ * sandbox/netproxy/common/tcp-relay.c
  */
-#include "netproxy/remote/remote.c"
+#include "sandbox/netproxy/remote/remote.c"
 
 #include "netproxy-link.h"
 

@@ -5,9 +5,9 @@
  *
  * Links: pages
  * Replaces: fstat fstatfs
- * Covers: pages/fetch-broker.c
+ * Covers: migration/pages/fetch-broker.c
  */
-#include "pages/fetch-broker.c"
+#include "migration/pages/fetch-broker.c"
 
 #include "isolation.h"
 

@@ -4,9 +4,10 @@
  *
  * Links: pages
  * Replaces: tls_read tls_write tls_flush broker_open_image
- * Covers: pages/link.c pages/page-window.c pages/images.c pages/address-space.c pages/fetch.c
+ * Covers: migration/pages/link.c migration/pages/page-window.c migration/pages/images.c
+ * migration/pages/address-space.c migration/pages/fetch.c
  */
-#include "pages/fetch.c"
+#include "migration/pages/fetch.c"
 
 #include "pages-link.h"
 

@@ -5,9 +5,9 @@
  * Links: pages
  * Replaces: receive_connection tls_session tls_handshake tls_read tls_write tls_flush
  * Replaces: SSL_free broker_widen_receive_window
- * Covers: transport/acceptor.c
+ * Covers: transport/connections/acceptor.c
  */
-#include "pages/fetch.c"
+#include "migration/pages/fetch.c"
 
 #include "fake-tls.h"
 

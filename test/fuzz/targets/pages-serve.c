@@ -4,9 +4,10 @@
  *
  * Links: pages
  * Replaces: tls_read tls_write tls_flush
- * Covers: pages/link.c pages/serve-memory.c pages/serve.c lib/ranges.c
+ * Covers: migration/pages/link.c migration/pages/serve-memory.c migration/pages/serve.c
+ * migration/memory/ranges.c
  */
-#include "pages/serve.c"
+#include "migration/pages/serve.c"
 
 #include "pages-link.h"
 

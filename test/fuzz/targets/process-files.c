@@ -5,11 +5,12 @@
  *
  * Links: procfs
  * Replaces: live_view live_view_with live_descriptors live_age_ms
- * Covers: procfs/descriptors.c procfs/entries.c procfs/paths.c cluster-proc/tree.c
+ * Covers: commands/procfs/descriptors.c commands/procfs/entries.c commands/procfs/paths.c
+ * commands/cluster-proc/tree.c
  */
-#include "cluster-proc/tree.h"
+#include "commands/cluster-proc/tree.h"
+#include "commands/procfs/procfs.h"
 #include "isolation.h"
-#include "procfs/procfs.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

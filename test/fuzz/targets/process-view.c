@@ -2,9 +2,9 @@
  * Fuzzes the process list that krg-procfs and krg-proc-view parse. The input is one response of the agent,
  * whose rows come from other nodes. Every row is then formatted as /proc files.
  *
- * Covers: cluster-proc/rows.c
+ * Covers: commands/cluster-proc/rows.c
  */
-#include "cluster-proc/rows.h"
+#include "commands/cluster-proc/rows.h"
 #include "support.h"
 
 #include <stdlib.h>

@@ -6,12 +6,13 @@
  *
  * Links: shim
  * Replaces: read_text opendir fopen stat getpid getpgid kill syscall process_vm_readv keep_capabilities
- * Covers: shim/monitor.c shim/guest-proc.c shim/guest-signals.c shim/blocked-reads.c
+ * Covers: guests/shim/monitor.c guests/shim/guest-proc.c guests/shim/guest-signals.c
+ * guests/shim/blocked-reads.c
  */
-#include "shim/monitor.c"
+#include "guests/shim/monitor.c"
 
+#include "base/files/text-files.h"
 #include "isolation.h"
-#include "lib/text-files.h"
 
 #include <ctype.h>
 #include <dirent.h>

@@ -5,14 +5,15 @@
  *
  * Links: shim
  * Replaces: ppoll perform_request split_shim make_socket
- * Covers: shim/main.c shim/guest.c shim/channel-ends.c shim/terminal.c shim/lease.c shim/plan.c
- * Covers: lib/criu-worker.c streams/relay-loop.c streams/terminal-settings.c
+ * Covers: guests/shim/main.c guests/shim/guest.c guests/shim/channel-ends.c guests/shim/terminal.c
+ * guests/shim/lease.c guests/shim/plan.c Covers: migration/criu/criu-worker.c transport/streams/relay-loop.c
+ * transport/streams/terminal-settings.c
  */
 #define main shim_main
-#include "shim/main.c"
+#include "guests/shim/main.c"
 #undef main
 
-#include "lib/criu-worker.h"
+#include "migration/criu/criu-worker.h"
 #include "relay-link.h"
 
 enum { ROOT_PID = 2, CRIU_PID = 3 };

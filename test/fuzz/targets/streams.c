@@ -2,10 +2,10 @@
  * Fuzzes the stream frames between a deputy and a shim, on one channel of each kind. Each message of the
  * input is a frame. A frame of type 0 instead makes the local program write the payload to its streams.
  *
- * Covers: streams/channel-frames.c streams/channel.c streams/shared-pipes.c
+ * Covers: transport/streams/channel-frames.c transport/streams/channel.c transport/streams/shared-pipes.c
  */
-#include "streams/channel-frames.h"
 #include "support.h"
+#include "transport/streams/channel-frames.h"
 
 #include <stdlib.h>
 #include <sys/socket.h>

@@ -4,10 +4,10 @@
  *
  * Links: user-files
  * Replaces: setsockopt
- * Covers: user-files/prefetch.c user-files/socket-options.c
+ * Covers: migration/user-files/prefetch.c migration/user-files/socket-options.c
  */
-#include "user-files/prefetch.c"
-#include "user-files/socket-options.c"
+#include "migration/user-files/prefetch.c"
+#include "migration/user-files/socket-options.c"
 
 #include "isolation.h"
 

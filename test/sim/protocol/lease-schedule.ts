@@ -2,7 +2,7 @@
 // pauses. The remote node runs the job and must suspend it when the lease expires. The home node restarts the
 // job from a checkpoint after a longer timeout. The home node uses the production code
 // (agent/migration/protocol/lease.ts, agent/platform/daemon/awake-time.ts); the remote side is a model of
-// native/shim/lease.c.
+// native/guests/shim/lease.c.
 import { tickAwakeTime, startAwakeTime, type AwakeTime } from '../../../agent/platform/daemon/awake-time';
 import { LEASE, msUntilRestart } from '../../../agent/migration/protocol/lease';
 import { createRng, Timeline } from './timeline';

@@ -65,7 +65,7 @@ export function boundingSetIn(status: string): number {
   return Number(BigInt(`0x${statusField(status, 'CapBnd')}`));
 }
 
-// The capabilities that affect file access, as in native/homefs/home/home.c: CHOWN, DAC_OVERRIDE,
+// The capabilities that affect file access, as in native/sandbox/homefs/home/home.c: CHOWN, DAC_OVERRIDE,
 // DAC_READ_SEARCH, FOWNER, FSETID, LINUX_IMMUTABLE, MKNOD and SETFCAP.
 const FILE_CAPABILITIES = 0x1fn | (1n << 9n) | (1n << 27n) | (1n << 31n);
 

@@ -4,7 +4,7 @@
 // The same holds for a listing of /proc/PID/fd, which can block in the last close of a user's file, and for
 // status and mountinfo, whose reader can drop the last reference to an address space or a mount namespace.
 //
-// The addon in native/proc-reader/addon.c reports a read that would block, and this module repeats the read for a
+// The addon in native/services/proc-reader/addon.c reports a read that would block, and this module repeats the read for a
 // limited time. After that time, the process counts as *stalled*. A stalled process must not look like an exited
 // one, so its stat is the last one read, and its links have a target that equals no real target.
 //
@@ -18,17 +18,17 @@ import { textOf } from '../../../../proto/byte-text';
 import { attempt, BUFFER_BYTES, readLongProcFile, readProcFile } from './read-text';
 import { StallTracker } from './stall-tracker';
 
-/** In the order of `enum entry_kind` in native/proc-reader/protocol.h. */
+/** In the order of `enum entry_kind` in native/services/proc-reader/protocol.h. */
 const ENTRY_KINDS = ['file', 'link', 'directory', 'mode'] as const;
 type EntryKind = (typeof ENTRY_KINDS)[number];
 
-/** `read` in native/proc-reader/addon.c. Returns false if the read is blocked. */
+/** `read` in native/services/proc-reader/addon.c. Returns false if the read is blocked. */
 export type AddonRead = (directory: string, paths: string, kind: number, buffer: Buffer) => boolean;
 
 const { ENFILE } = constants.errno;
-// As in native/proc-reader/protocol.h.
+// As in native/services/proc-reader/protocol.h.
 const [MAX_ENTRIES, LENGTH_BYTES, MAX_ENTRY_BYTES] = [64, 4, 4096];
-/** The length at which `listFds` truncates a list, as in native/proc-reader/main.c. */
+/** The length at which `listFds` truncates a list, as in native/services/proc-reader/main.c. */
 export const MAX_NAMES = 4096;
 const DIRECTORY_KEY = 'krg-proc-reader'; // tells worker threads where the addon is
 const RETRY_INTERVAL_MS = 1;

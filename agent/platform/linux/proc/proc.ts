@@ -99,7 +99,7 @@ export interface ProcFd {
   readonly verifiedId?: string | undefined;
   /**
    * The file offset. For a TCP connection, the cost of relaying its traffic through the home node: the bytes
-   * transferred, plus a penalty for each small segment (native/user-files/inet-sockets.c).
+   * transferred, plus a penalty for each small segment (native/migration/user-files/inet-sockets.c).
    */
   readonly pos: number;
   /**
@@ -155,7 +155,7 @@ export interface ProcMap {
   readonly path: string;
 }
 
-/** As in native/user-files/user-files.h. */
+/** As in native/migration/user-files/user-files.h. */
 export const MAX_WATCHED = 32;
 export const TICK_MS = 10;
 const PAGE_BYTES = 4096;

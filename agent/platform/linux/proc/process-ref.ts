@@ -1,7 +1,7 @@
 // Names a user's process for an action by root. At any moment, even while the process is frozen, the user can
 // kill the process and let another process take the PID, or have the process execute a setuid program. A
 // reference therefore includes the start time and the user, and root verifies both after each acquisition.
-// native/lib/process-handle.h is the counterpart for the helpers.
+// native/base/process/process-handle.h is the counterpart for the helpers.
 import { listFds, readLockedFile, readProcLinks } from './exec-locked-entries';
 import { closeSync, lstatSync, openSync } from 'node:fs';
 import { ownerUid, type Owner } from '../../../../proto';

@@ -13,14 +13,14 @@ const readNativeSource = (name: string): string =>
 const readCStringList = (constant: string): string[] =>
   (
     new RegExp(`${constant}\\[\\] =\\s*((?:"[^"]*"\\s*)+);`).exec(
-      readNativeSource('proc-view/needs.c'),
+      readNativeSource('commands/proc-view/needs.c'),
     )?.[1] ?? ''
   )
     .replace(/"\s*"|"/g, '')
     .trim()
     .split(' ');
 
-test('native/proc-view/needs.c lists exactly the columns of the built-in listing', () => {
+test('native/commands/proc-view/needs.c lists exactly the columns of the built-in listing', () => {
   const names = PROCESS_COLUMNS.flatMap(({ key, aliases }) => [key, ...aliases]);
   expect([...readCStringList('COMMON_COLUMNS'), ...readCStringList('KRG_ONLY_COLUMNS')].sort()).toEqual(
     [...names].sort(),
@@ -34,14 +34,17 @@ test('every column that needs only stat, status and cmdline is a ps column or a 
   ).toEqual([]);
 });
 
-test('numbers the /proc files in the same order as native/cluster-proc/rows.c', () => {
-  const list = /view_files\[[^\]]*\] = \{([^;]*)\};/.exec(readNativeSource('cluster-proc/rows.c'))?.[1] ?? '';
+test('numbers the /proc files in the same order as native/commands/cluster-proc/rows.c', () => {
+  const list =
+    /view_files\[[^\]]*\] = \{([^;]*)\};/.exec(readNativeSource('commands/cluster-proc/rows.c'))?.[1] ?? '';
   const names = [...list.matchAll(/\{"(\w+)", 0\d+\}/g)].map(([, name = '']) => name);
   expect(names.map(partNumberOf)).toEqual(names.map((_name, index) => 6 + index));
   expect(partNumberOf('kmsg')).toBeUndefined();
   expect(partNumberOf('mem')).toBeUndefined();
 });
 
-test('native/cluster-proc/rows.h has space for the largest cluster', () => {
-  expect(Number(/MAX_NODES = (\d+)/.exec(readNativeSource('cluster-proc/rows.h'))?.[1])).toBe(MAX_NODE);
+test('native/commands/cluster-proc/rows.h has space for the largest cluster', () => {
+  expect(Number(/MAX_NODES = (\d+)/.exec(readNativeSource('commands/cluster-proc/rows.h'))?.[1])).toBe(
+    MAX_NODE,
+  );
 });
