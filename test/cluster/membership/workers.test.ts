@@ -6,8 +6,8 @@ import { refusalText } from '../../helpers/refusal-matchers';
 jest.setTimeout(120_000);
 
 const UID = 4711;
-const AS_ALICE = ['setpriv', `--reuid=${UID}`, `--regid=${UID}`, '--init-groups'];
-const DIRECTORY = '/var/tmp/alice';
+const DIRECTORY = '/var/tmp/alice'; // exists only on n1
+const AS_ALICE = ['setpriv', `--reuid=${UID}`, `--regid=${UID}`, '--init-groups', 'env', '-C', DIRECTORY];
 // Copies its input to its output and to a file.
 const REPORTER = 'echo $$; while read line; do echo "$line done" | tee -a log; done';
 let lab: Lab;
@@ -46,7 +46,7 @@ test("a worker runs a user's program with no further setting, and lets the progr
   expect(await lab.exec('n2', ['sh', '-c', `getent passwd ${UID} || ls ${DIRECTORY}`])).toMatchObject({
     stdout: '',
   });
-  const options = { cwd: DIRECTORY };
+  const options = { cwd: '/' };
   const program = lab.spawn('n1', [...AS_ALICE, 'krgrun', '--node', 'n2', 'sh', '-c', REPORTER], options);
   const [, pid = ''] = await program.waitForOutput(/^(\d+)\n/);
   const asAlice = (...argv: string[]): Promise<string> => lab.output('n1', [...AS_ALICE, ...argv], options);
