@@ -16,6 +16,7 @@ const PREFIX_BYTES = 5; // of a gRPC message: a compression flag and a big-endia
 const MAX_REQUEST_BYTES = 16 << 10; // a request is about 1 KiB, or 3 KiB with a sealed key
 const MAX_FRAGMENTS = 16; // per request
 const MAX_CALLS = 4; // in the life of a connection; a machine makes at most two
+const MAX_GOAWAYS = 2; // as in a graceful close, which lets the open calls finish
 const SESSION_OPTIONS = { maxHeaderListPairs: 32, settings: { maxHeaderListSize: 4096 } } as const;
 /** Detects dead clients. A machine may wait hours for approval, and may be powered off in that time. */
 const PING_INTERVAL_MS = 4000;
@@ -69,7 +70,9 @@ export function serveJoinSession(socket: Socket, handlers: JoinCallHandlers): vo
   const filter = new FrameFilter(socket, 'client', { sharesReadSlice: true });
   if (filter.destroyed) return;
   const drop = (): void => void filter.destroy();
-  const session = performServerHandshake(filter, SESSION_OPTIONS).on('error', drop).on('goaway', drop);
+  const session = performServerHandshake(filter, SESSION_OPTIONS).on('error', drop);
+  let goawayCount = 0;
+  session.on('goaway', () => ++goawayCount > MAX_GOAWAYS && drop());
   dropWhenSilent(session, drop);
   let callCount = 0;
   session.on('stream', (stream: ServerHttp2Stream, { ':path': path = '' }) => {
