@@ -66,6 +66,9 @@ class ClusterEnvironment extends TestEnvironment {
   async setup() {
     await super.setup();
     this.global.krgKept = workerState;
+    // See agent/platform/daemon/timeout-scale.ts. A lease of 8 s still outlasts the restart of an agent on a busy
+    // machine.
+    this.global.process.env.KRG_TIMEOUT_SCALE ??= '0.4';
   }
 
   async handleTestEvent(event) {

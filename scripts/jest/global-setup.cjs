@@ -31,9 +31,6 @@ function bypassPythonWrapper() {
 module.exports = () => {
   generateProto();
   bypassPythonWrapper();
-  // See agent/platform/daemon/timeout-scale.ts. A lease of 8 s still outlasts the restart of an agent on a busy
-  // machine. The soak test uses the real timeouts.
-  if (!('KRG_SOAK' in process.env)) process.env.KRG_TIMEOUT_SCALE ??= '0.4';
   // With this variable, Node.js parses all root certificates at startup, which triples its startup time. The
   // tests start Node.js thousands of times and contact no public server.
   delete process.env.NODE_EXTRA_CA_CERTS;

@@ -26,7 +26,7 @@ const anyNodeSet = fc.option(
 const anyPid = fc.integer({ min: 1, max: 4_194_303 });
 
 test('encodes the default sets', () => {
-  expect(encodeSets(65_602, defaultSets(), false, 3)).toBe('e1.p51067.d1.i51067.l0@65602.3');
+  expect(encodeSets(65_602, defaultSets(), false, 3)).toBe('e1.p11067.d1.i11067.l0@65602.3');
 });
 
 test('round-trips any sets through a valid file name', async () => {
