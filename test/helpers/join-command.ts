@@ -31,7 +31,8 @@ export function runJoin(
   { argv, token }: JoinCommand,
   ...options: string[]
 ): Promise<string> {
-  return lab.output(node, [...argv, ...options], { stdin: token });
+  // The command starts an agent, and waits for the agent's first self-test of CRIU.
+  return lab.output(node, [...argv, ...options], { stdin: token, timeoutMs: 90_000 });
 }
 
 /** Joins `node` of a bare lab to the cluster of n1, with a new token that has `tokenOptions`. */

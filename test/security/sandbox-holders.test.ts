@@ -131,7 +131,7 @@ describe.each([
   });
 
   test('the agent does not take the process for the holder', () => {
-    const listed = started.map(({ pid = 0 }) => ({ pid, outerPid: pid, kind: 'krg', stat: readStat(pid) }));
+    const listed = started.map(({ pid = 0 }) => ({ pid, outerPid: pid, kind: 'guest', stat: readStat(pid) }));
     const table = { all: () => listed as never };
     expect([findHolder(table, genuine), findHolder(table, impostor())]).toEqual([
       genuine.holderPid,

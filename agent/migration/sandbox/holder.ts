@@ -59,12 +59,14 @@ export function findHolder(
   table: Pick<ProcessTable, 'all'>,
   { holderPid, holderStartTicks }: Holder,
 ): number | undefined {
+  // Accept any kind but a local process. A holder outlives an upgrade that keeps the helper protocol, and then runs
+  // a program that is not one of this installation's helpers.
   return table
     .all()
     .find(
       (process) =>
         process.pid === holderPid &&
-        process.kind === 'krg' &&
+        process.kind !== 'local' &&
         process.stat.startTicks === holderStartTicks &&
         readStatus(process.outerPid)?.uid === 0 &&
         hasPid(anyUserRef(process)),

@@ -160,7 +160,7 @@ test('creates, lists and revokes tokens on the first node, and points to that no
     .split('\n')
     .slice(1)
     .map((line) => line.split(' ')[0] ?? '');
-  expect(ids).toHaveLength(2);
+  expect(ids).toHaveLength(3);
   for (const id of ids) await lab.output('n1', ['krgadm', 'token', 'revoke', id]);
   expect(await lab.output('n1', ['krgadm', 'token', 'list'])).toMatch(/^ID +EXPIRES USED FOR$/);
   const listening = await lab.output('n1', [

@@ -104,6 +104,7 @@ echo > ${GO}; while kill -0 $pid; do sleep 0.01; done 2> ${TRIES}; try; echo $?`
   expect(migrated).toBe(baseline);
 });
 
+// The shared files below are opened for appending. homefs would serve a file with a shared offset, and its locks too.
 const refusalPattern = (kind: string, pid: number): RegExp =>
   refusalText('holds-file-lock', pid, kind, LOCK, /descriptor \d+/);
 
@@ -124,7 +125,7 @@ test.each([
     [
       'bash',
       '-c',
-      `exec 9> ${LOCK}; flock 9; ${PYTHON} -c 'import fcntl, os, time
+      `exec 9>> ${LOCK}; flock 9; ${PYTHON} -c 'import fcntl, os, time
 fcntl.lockf(9, fcntl.LOCK_EX); print("ready", os.getpid(), flush=True); time.sleep(600)'; true`,
     ],
   ],
@@ -141,7 +142,7 @@ test('refuses to migrate home a process that took a lock remotely on a file shar
   const fixture = await startFixture(lab, [
     'bash',
     '-c',
-    `rm -f ${LOCK} ${GO} ${LEFT}; exec 9> ${LOCK}; ${PYTHON} -c 'import fcntl, os, time
+    `rm -f ${LOCK} ${GO} ${LEFT}; exec 9>> ${LOCK}; ${PYTHON} -c 'import fcntl, os, time
 print("ready", os.getpid(), flush=True)
 while not os.path.exists("${GO}"): time.sleep(0.01)
 fcntl.flock(9, fcntl.LOCK_EX); open("${LEFT}", "w"); time.sleep(600)'; true`,
