@@ -1,44 +1,56 @@
-// Checks the assignment of test files to the tiers that `npm test`, `npm run test:full` and .ci/run execute.
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+// Checks the assignment of test files to the tiers of scripts/test, and that CI tests every promise to users.
+import { existsSync, globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 interface Tiers {
-  readonly QUICK: readonly string[];
+  readonly NAMED_FILES: readonly string[];
   readonly filesOf: (tier: string, stage: string) => string[];
 }
 
 const ROOT = join(__dirname, '..');
-const { QUICK, filesOf } = jest.requireActual<Tiers>('../scripts/jest/tiers.cjs');
+const { NAMED_FILES, filesOf } = jest.requireActual<Tiers>('../scripts/jest/tiers.cjs');
 const read = (file: string): string => readFileSync(join(ROOT, file), 'utf8');
-const stages = [...read('scripts/test').matchAll(/^tier_stage (\S+)/gm)].map(([, stage = '']) => stage);
-const filesIn = (tier: string): string[] => stages.flatMap((stage) => filesOf(tier, stage)).sort();
+const stages = [...read('scripts/test').matchAll(/\btier_stage ([a-z-]+)/g)].map(([, stage = '']) => stage);
+const filesIn = (...tiers: string[]): string[] =>
+  tiers.flatMap((tier) => stages.flatMap((stage) => filesOf(tier, stage))).sort();
+const filesOfCi = filesIn('quick', 'rest');
 
-test('the full tier runs every test file outside test/machines/ exactly once', () => {
-  const all = readdirSync(__dirname, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.test.ts') && !name.startsWith('machines/'))
-    .map((name) => `test/${name}`);
-  expect(filesIn('full')).toEqual(all.sort());
+test('CI and the release tier together run every test file', () => {
+  const all = globSync('test/**/*.test.ts', { cwd: ROOT }).sort();
+  expect([...new Set([...filesOfCi, ...filesIn('release')])].sort()).toEqual(all);
 });
 
-test('the two parts of a CI run add up to the full tier, and repeat no file', () => {
-  expect([...filesIn('quick'), ...filesIn('rest')].sort()).toEqual(filesIn('full'));
+test('the full tier runs each file of CI and of the extended tier once', () => {
+  expect(filesIn('full')).toEqual(filesIn('quick', 'rest', 'extended'));
+  expect(new Set(filesIn('full')).size).toBe(filesIn('full').length);
 });
 
-test('the sanitized stage repeats existing tests, in the full tier only', () => {
-  expect(filesIn('full')).toEqual(expect.arrayContaining(filesOf('rest', 'sanitized')));
-  expect(filesOf('quick', 'sanitized')).toEqual([]);
+test('the tiers name only files that exist', () => {
+  expect(NAMED_FILES.filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
 });
 
-test('the quick tier has a privileged end-to-end test of every subject', () => {
-  const clusterSubjects = readdirSync(join(__dirname, 'cluster')).map((name) => `cluster/${name}`);
-  const untested = [...clusterSubjects, 'security', 'integration'].filter(
-    (subject) => !QUICK.some((file) => file.startsWith(`test/${subject}/`)),
+test('CI has an end-to-end test of every subject', () => {
+  const untested = globSync('test/cluster/*', { cwd: ROOT }).filter(
+    (subject) => !filesOfCi.some((file) => file.startsWith(`${subject}/`)),
   );
-  expect(untested).toEqual([]); // add a cheap test file of the subject to QUICK in scripts/jest/tiers.cjs
-  expect(QUICK.filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
+  expect(untested).toEqual([]);
+});
+
+test('CI runs the tests that testing.md names for each section of the guarantees', () => {
+  const rows = read('docs/development/testing.md').split('\n');
+  const sections = [...read('docs/reference/guarantees.md').matchAll(/^#{2,} (.+)/gm)];
+  expect(sections.length).toBeGreaterThan(0);
+  for (const [, section = ''] of sections) {
+    const files = rows
+      .filter((row) => row.startsWith(`| ${section}`))
+      .flatMap((row) => [...row.matchAll(/`([a-z-]+\/[a-z-]+)`/g)])
+      .map(([, name = '']) => `test/cluster/${name}.test.ts`);
+    expect([section, files.length > 0]).toEqual([section, true]);
+    expect(files.filter((file) => !filesOfCi.includes(file))).toEqual([]);
+  }
 });
 
 test('no unit test refers to the output of a build', () => {
-  const unitTests = filesIn('quick').filter((file) => file.startsWith('test/unit/'));
+  const unitTests = filesOfCi.filter((file) => file.startsWith('test/unit/'));
   expect(unitTests.filter((file) => /\.\.\/(dist|native\/build)\b/.test(read(file)))).toEqual([]);
 });

@@ -187,7 +187,7 @@ test('only status is a subcommand of both krgadm node and krgadm nodes', () => {
 test("krgrun's help and its C parser know the same options", () => {
   const source = readFileSync(join(ROOT, 'native/commands/krgrun/main.c'), 'utf8');
   const parsed = (source.match(/(?<=")(--[a-z][a-z=-]*[a-z]|-h)(?=")/g) ?? []).filter(
-    (name) => name !== '--distant',
+    (name) => !['--distant', '--allow-untrusted'].includes(name), // an internal option, and a refused one
   );
   expect(sorted(parsed)).toEqual(sorted(optionNames(definitionOf('krgrun'))));
 });

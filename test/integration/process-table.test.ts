@@ -2,9 +2,9 @@
 // process, when the table rereads /proc, and how processes are classified.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, existsSync, mkdtempSync, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, globSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { setPriority, tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { SchedstatReader } from '../../agent/platform/linux/proc/schedstat';
 import { readProcLink, readStat } from '../../agent/platform/linux/proc/proc';
 import type { NodeProcess, ProcessTable } from '../../agent/platform/linux/process-table';
@@ -145,9 +145,9 @@ test("does not classify a user's program as a krg helper, whatever its name or a
 test('classifies every krg program as a helper, except deputies and the commands that users run', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
   const table = createProcessTable(directory, 1);
-  const names = readdirSync(join(__dirname, '../../native'), { withFileTypes: true })
-    .filter((entry) => existsSync(join(entry.parentPath, entry.name, 'main.c')))
-    .map(({ name }) => (name === 'krgrun' ? name : `krg-${name}`));
+  const names = globSync('*/*/main.c', { cwd: join(__dirname, '../../native') })
+    .map((file) => basename(dirname(file)))
+    .map((name) => (name === 'krgrun' ? name : `krg-${name}`));
   const kinds = new Map<string, string | undefined>();
   for (const name of names) {
     copyFileSync('/bin/sh', join(directory, name));

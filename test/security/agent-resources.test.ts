@@ -12,11 +12,6 @@ import { findCgroup2Mount } from '../../agent/platform/linux/proc/proc';
 import { MigratableProcesses } from '../../agent/scheduling/balancing/migratable-processes';
 import { resolveExecutables } from '../../agent/scheduling/remote-exec/executable';
 import { stack } from '../../web/page/stage/layout';
-import { encodeControl } from '../../agent/platform/wire/control';
-import { FRAME } from '../../agent/platform/wire/frames';
-import { LaunchQuota } from '../../agent/scheduling/remote-exec/launch-quota';
-import { receiveProgram } from '../../agent/scheduling/remote-exec/receive-program';
-import { launchClaims, programState } from '../helpers/launch-claims';
 
 // A directory imitates the cgroup hierarchy, because the real hierarchy may have no memory controller.
 jest.mock<object>('../../agent/platform/linux/proc/proc', () => ({
@@ -43,27 +38,6 @@ test.each([
   };
   await resolveExecutables({ find } as never, {} as never, program);
   expect(bytes).toBeLessThan(4 << 20);
-});
-
-test.each([
-  ['the number of its strings', Array<string>(100_000).fill('')],
-  ['strings that take two bytes per character', Array<string>(10).fill(`${'a'.repeat(100_000)}\u20ac`)],
-])('charges a remote exec for %s', async (_title, args) => {
-  const claims = encodeControl('LaunchClaims', launchClaims({ program: programState({ args }) }));
-  const client = {
-    readFrame: () => ({
-      type: FRAME.runProgram,
-      payload: encodeControl('ProgramSize', { bytes: claims.length }),
-    }),
-    readBytes: () => claims,
-  };
-  const result = await new LaunchQuota().during(1000, (reserve) => {
-    reserve(30 << 20); // leaves 2 MiB, at least twice the size of the message
-    return receiveProgram(client as never, process.pid, { uid: 1000, limitsUid: 1000 } as never, reserve);
-  });
-  expect(result).toMatchObject({
-    error: { code: 'launch-quota-exceeded' },
-  });
 });
 
 test('survives a write to a helper that no longer reads', async () => {

@@ -1,5 +1,5 @@
 // Tests regular files that a migrated program shares with processes on its home node. Every write must appear
-// exactly once, and no data may be read twice. shared-offsets.test.ts has the cases that seek.
+// exactly once, and no data may be read twice. shared-offsets.test.ts has more cases that seek.
 import type { Lab } from '../../helpers/lab';
 import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';
@@ -31,6 +31,12 @@ for i in range(150):
     os.write(1, b"%s %d\\n" % (sys.argv[1].encode(), i)); time.sleep(0.01)
     while i == 140 and not os.path.exists("${GO}.moved"): time.sleep(0.01)' $1; }
 `;
+
+test('rewrites a header in place if the parent keeps the output file open', async () => {
+  const writer = 'syswrite STDOUT, "size=? body"; sysseek STDOUT, 0, 0; syswrite STDOUT, "size=4"';
+  const script = `{ krgrun --node n2 perl -e '${writer}'; printf _; } > ${LOG}; cat ${LOG}`;
+  expect(await lab.output('n1', ['bash', '-c', script])).toBe('size=4_body');
+});
 
 test('overwrites no line when one of two writers of an open file migrates', async () => {
   const { baseline, migrated } = await compareWithMigration(
