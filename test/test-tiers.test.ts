@@ -29,11 +29,11 @@ test('the tiers name only files that exist', () => {
   expect(NAMED_FILES.filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
 });
 
-test('CI has an end-to-end test of every subject', () => {
+test('CI has an end-to-end test of every subject but the crash matrix', () => {
   const untested = globSync('test/cluster/*', { cwd: ROOT }).filter(
     (subject) => !filesOfCi.some((file) => file.startsWith(`${subject}/`)),
   );
-  expect(untested).toEqual([]);
+  expect(untested).toEqual(['test/cluster/crashes']);
 });
 
 test('CI runs the tests that testing.md names for each section of the guarantees', () => {
@@ -43,8 +43,8 @@ test('CI runs the tests that testing.md names for each section of the guarantees
   for (const [, section = ''] of sections) {
     const files = rows
       .filter((row) => row.startsWith(`| ${section}`))
-      .flatMap((row) => [...row.matchAll(/`([a-z-]+\/[a-z-]+)`/g)])
-      .map(([, name = '']) => `test/cluster/${name}.test.ts`);
+      .flatMap((row) => [...row.matchAll(/`([a-z/-]+)`/g)])
+      .map(([, name = '']) => `test/${name}.test.ts`);
     expect([section, files.length > 0]).toEqual([section, true]);
     expect(files.filter((file) => !filesOfCi.includes(file))).toEqual([]);
   }

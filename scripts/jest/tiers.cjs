@@ -3,39 +3,29 @@
 // A new end-to-end test needs no entry here: by default, a file runs in the tier "rest", and only with privileges.
 'use strict';
 
-const { globSync } = require('node:fs');
+const { globSync, readFileSync } = require('node:fs');
 const path = require('node:path');
 
-/**
- * The privileged end-to-end tests that `npm test` runs. Every subject must have one, and together they must take
- * about five minutes on two CPUs.
- */
+/** The end-to-end tests that `npm test` runs. Together they may take about two minutes on two CPUs. */
 const QUICK = [
-  'cluster/balancing/node-switches',
-  'cluster/checkpoint/running',
   'cluster/cli/tools',
-  'cluster/crashes/crash-traffic',
-  'cluster/drain/expel',
-  'cluster/fault-tolerance/periodic-checkpoints',
-  'cluster/membership/membership',
-  'cluster/migration/modes',
-  'cluster/netboot/netboot',
+  'cluster/migration/adoption',
   'cluster/preflight/refusals',
   'cluster/processes/process-trees',
-  'cluster/procfs/single-system-image',
-  'cluster/remote-exec/launch',
-  'cluster/sandbox/locks',
-  'cluster/streams/pipes',
-  'cluster/tasks/tasks',
-  'cluster/watch/watch',
-  'cluster/web/krgview',
-  'integration/commands',
-  'integration/homefs',
+  'cluster/streams/terminal',
+  'integration/closed-stdout',
+  'integration/netboot-file-server',
   'integration/process-table',
-  'security/deputies',
+  'integration/tasks',
 ].map((name) => `test/${name}.test.ts`);
 
-/** The end-to-end tests that need only Node.js and dist/. `npm test` runs these tests for every user. */
+/**
+ * The end-to-end tests that do not fit into CI's 30 minutes. A file leaves the list once it is fast enough, and CI
+ * must keep the tests that docs/development/testing.md names for the guarantees.
+ */
+const EXTENDED = readFileSync(path.join(__dirname, 'extended-tests.txt'), 'utf8').trim().split('\n');
+
+/** The end-to-end tests that need only Node.js and dist/, and therefore run for every user. */
 const UNPRIVILEGED =
   /^test\/integration\/(rootless-[^/]*|tasks|task-restart|netboot-file-server|closed-stdout)[.]test[.]ts$/;
 /**
@@ -43,10 +33,10 @@ const UNPRIVILEGED =
  * keep all CPUs busy, need one of the kernel's few slots for a BPF hook, or block other readers of /proc.
  */
 const ALONE =
-  /^test\/(cluster\/.*\/(balancing|distant-fork|latency|agent-priority|directory-locks|tasks-balance)|security\/(lingering-proc-reads|locked-last-close|stalled-exec))[.]test[.]ts$/;
+  /^test\/(cluster\/.*\/(balancing|distant-fork|latency|agent-priority|directory-locks|tasks-balance)|security\/stalled-exec)[.]test[.]ts$/;
 
 /**
- * The tests that CI runs with the sanitized build of the C programs instead of the ordinary build: the integration
+ * The tests that run with the sanitized build of the C programs instead of the ordinary build: the integration
  * tests of those programs, and lab tests for the programs that work only with an agent.
  */
 const SANITIZED = [
@@ -89,6 +79,7 @@ const REPEATED_IN_RELEASE = ['test/integration/homefs.test.ts', 'test/integratio
 function stageOf(file) {
   if (/^test\/(unit\/|sim\/|[^/]*$)/.test(file)) return 'unit';
   if (file.startsWith('test/machines/')) return 'machines';
+  if (file.startsWith('test/release/')) return 'packages';
   if (SANITIZED.includes(file)) return 'sanitized';
   return ALONE.test(file) ? 'alone' : 'end-to-end';
 }
@@ -96,21 +87,28 @@ function stageOf(file) {
 /** Returns whether `file` needs root, CRIU or the native build. */
 const needsPrivileges = (file) => stageOf(file) !== 'unit' && !UNPRIVILEGED.test(file);
 
-/** Returns the tier of `file`: "quick", "rest" or "release". */
+/** Returns the tier of `file`: "quick", "rest", "extended" or "release". */
 function tierOf(file) {
   if (/^test\/(machines|release)\//.test(file)) return 'release';
-  return !needsPrivileges(file) || QUICK.includes(file) ? 'quick' : 'rest';
+  if (EXTENDED.includes(file)) return 'extended';
+  const isUnitTest = stageOf(file) === 'unit' && !file.startsWith('test/sim/');
+  return isUnitTest || QUICK.includes(file) ? 'quick' : 'rest';
 }
 
-/** Returns the test files that `tier` runs in `stage`. The tier "full" consists of "quick" and "rest". */
+/** The tiers that include other tiers. */
+const COMBINED = { full: ['quick', 'rest', 'extended'], release: ['extended', 'release'] };
+
+/** Returns the test files that `tier` runs in `stage`. */
 function filesOf(tier, stage) {
-  const tiers = tier === 'full' ? ['quick', 'rest'] : [tier];
+  const tiers = COMBINED[tier] ?? [tier];
   return globSync('test/**/*.test.ts', { cwd: path.join(__dirname, '../..') })
     .filter((file) => stageOf(file) === stage && tiers.includes(tierOf(file)))
     .concat(tier === 'release' && stage === 'end-to-end' ? REPEATED_IN_RELEASE : [])
     .sort();
 }
 
-module.exports = { QUICK, SANITIZED, REPEATED_IN_RELEASE, filesOf, needsPrivileges };
+const NAMED_FILES = [...QUICK, ...EXTENDED, ...SANITIZED, ...REPEATED_IN_RELEASE];
+
+module.exports = { NAMED_FILES, filesOf, needsPrivileges };
 
 if (require.main === module) process.stdout.write(filesOf(process.argv[2], process.argv[3]).join('\n'));
