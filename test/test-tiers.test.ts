@@ -29,11 +29,11 @@ test('the tiers name only files that exist', () => {
   expect(NAMED_FILES.filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
 });
 
-test('CI has an end-to-end test of every subject but the crash matrix', () => {
+test('CI has an end-to-end test of every subject but the crash matrix and the browser page', () => {
   const untested = globSync('test/cluster/*', { cwd: ROOT }).filter(
     (subject) => !filesOfCi.some((file) => file.startsWith(`${subject}/`)),
   );
-  expect(untested).toEqual(['test/cluster/crashes']);
+  expect(untested.sort()).toEqual(['test/cluster/crashes', 'test/cluster/web']);
 });
 
 test('CI runs the tests that testing.md names for each section of the guarantees', () => {

@@ -8,7 +8,10 @@ const { join, relative } = require('node:path');
 const directory = process.argv[2];
 const files = globSync('*.json', { cwd: directory })
   .flatMap((name) => JSON.parse(readFileSync(join(directory, name), 'utf8')).testResults)
-  .map(({ name, startTime, endTime }) => ({ name: relative('', name), seconds: (endTime - startTime) / 1000 }))
+  .map(({ name, startTime, endTime }) => ({
+    name: relative('', name),
+    seconds: (endTime - startTime) / 1000,
+  }))
   .toSorted((first, second) => second.seconds - first.seconds)
   .slice(0, Number(process.env.KRG_TEST_SLOWEST ?? 10));
 

@@ -42,7 +42,6 @@ const ALONE =
 const SANITIZED = [
   'cluster/migration/modes',
   'cluster/migration/pages',
-  'cluster/procfs/single-system-image',
   'cluster/remote-exec/launch',
   'cluster/streams/pipes',
   'integration/appended-files',
