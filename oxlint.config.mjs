@@ -176,6 +176,7 @@ const onRootsOwnFiles = [
   'migration/home/suspended-files',
   'migration/common/path-owners',
   'migration/home/tree-suspension',
+  'migration/trees/shared-files',
   'migration/source/suspension-dump',
   'migration/source/precopy',
   'migration/source/freezer-link',

@@ -167,7 +167,7 @@ describe('a process that waits inside execve', () => {
 
   test("is named in the refusal for its user's other trees", async () => {
     const root = table.byOuterPid(parent.pid ?? 0) as NodeProcess;
-    const index = new DescriptorIndex({ table, files } as never);
+    const index = new DescriptorIndex({ table, files });
     const context = {
       table,
       index,

@@ -21,7 +21,7 @@ import { connectSender } from '../common/data-link';
 import { sendRound } from '../common/round-transfer';
 import { readStoredDescription, readStoredManifest, sendManifest } from '../common/tree-manifest';
 import { truncateAppendedFiles, whyTooManyAppended } from './appended-files';
-import { rewindSharedFiles, sharedFilesOf } from './shared-files';
+import { rewindSharedFiles, sharedFilesOf } from '../trees/shared-files';
 import { describeStoredDump, type MigrationSource } from './migration-source';
 import { isBackupName, recreateOpenFiles } from '../common/open-file-backups';
 import { assertPathOwners } from '../common/path-owners';

@@ -27,7 +27,7 @@ import { settlesWithin } from '../../platform/daemon/bounded-wait';
 import { passForeignBarrier } from '../sandbox/tree-barriers';
 import { isNodeLocal } from '../sandbox/run-paths';
 import type { AgentContext } from '../../context';
-import { offerSharedFiles, sharedFilesOf, withdrawingSharedFiles } from './shared-files';
+import { offerSharedFiles, sharedFilesOf, withdrawingSharedFiles } from '../trees/shared-files';
 import { workerTargetRefusal } from '../../cluster/rpc/worker-placement';
 
 const CONSIDER_TIMEOUT_MS = 5_000; // shorter than a client's timeout for the Destinations RPC

@@ -24,7 +24,7 @@ import type { ModeChoice } from '../policy/transfer-mode';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
-import { offerSharedFiles, sharedFilesOf } from '../home/shared-files';
+import { offerSharedFiles, sharedFilesOf } from '../trees/shared-files';
 import { connectSender } from '../common/data-link';
 import { dumpOwnerReason, runDump } from './dump';
 import { superviseDump } from './supervise-dump';

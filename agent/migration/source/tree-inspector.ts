@@ -31,7 +31,7 @@ import {
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
-import { sharedFilesOf } from '../home/shared-files';
+import { sharedFilesOf } from '../trees/shared-files';
 import { findGuestSharedFiles } from './guest-shared-files';
 import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
 import { compareFiles, identifyFiles, type FileComparison } from '../preflight/file-identity';
@@ -390,15 +390,20 @@ export class TreeInspector {
     const channelKeys = root.kind === 'local' || nested ? undefined : new Set(channels.map(({ key }) => key));
     const foreignChannels = channels.filter(({ path }) => path === FOREIGN_PEER).map(({ key }) => key);
     const facts = await gatherTreeFacts(root, { ...context, foreignChannels }, channelKeys, onLarge);
-    const blockingReason =
-      this.whyConfinedToTree(root) ??
-      (await this.preflightOrUserReason(root, facts)) ??
-      this.whyGuestStays(root, facts);
+    const blockingReason = await this.blockingReason(root, facts);
     if (blockingReason !== undefined) return { ...facts, reason: blockingReason };
     if (nested)
       return { ...facts, reason: options.isCheckpoint === true ? undefined : this.whyFileStays(root, facts) };
     if (root.kind !== 'guest') return facts;
     return this.withKnownChannels(root, facts);
+  }
+
+  private async blockingReason(root: NodeProcess, facts: TreeFacts): Promise<TreeFacts['reason']> {
+    return (
+      this.whyConfinedToTree(root) ??
+      (await this.preflightOrUserReason(root, facts)) ??
+      this.whyGuestStays(root, facts)
+    );
   }
 
   // CRIU can take longer to resume thousands of threads than the home node waits. Until then CRIU traces the

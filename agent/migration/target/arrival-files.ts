@@ -18,7 +18,7 @@ import { readMounts } from '../../platform/linux/proc/proc';
 import { prefetchFiles } from '../sandbox/prefetch-files';
 import { findSharedMounts, visibleMounts } from '../sandbox/shared-mounts';
 import type { AgentContext } from '../../context';
-import { sharedFilesOf, type SharedFile } from '../home/shared-files';
+import { sharedFilesOf, type SharedFile } from '../trees/shared-files';
 import type { GpuAllocation } from '../trees/gpu-allocations';
 import { checkArrival, checkLocalFiles } from './arrival-checks';
 import { isMappedId } from '../../platform/linux/mapped-users';

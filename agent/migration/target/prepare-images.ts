@@ -5,7 +5,7 @@ import { markPrograms } from '../../platform/criu/image-programs';
 import { joinShimSession } from '../../platform/criu/image-sessions';
 import { prepareImagesForUser } from '../../platform/criu/unprivileged-images';
 import { prepareSharedFiles } from '../../platform/criu/image-shared-files';
-import { sharedFilesOf } from '../home/shared-files';
+import { sharedFilesOf } from '../trees/shared-files';
 import { inheritsSharedFiles, startPayload, type ShimPlan } from './shim';
 
 /**

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { homeNode, ownerUid, type Owner, type TreeDescription__Output } from '../../../proto';
 import type { AgentContext } from '../../context';
 import { sharedFileKey } from '../../platform/criu/image-shared-files';
-import { sendSharedFiles, sharedFilesOf } from '../home/shared-files';
+import { sendSharedFiles, sharedFilesOf } from '../trees/shared-files';
 import { refusal, RefusalError } from '../../../proto/errors';
 import { holderArgument } from '../sandbox/holder';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
